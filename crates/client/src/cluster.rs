@@ -174,7 +174,8 @@ impl Cluster {
                     silence,
                 })
             };
-            let (any, any_for_members) = (any_broker(), any_broker());
+            let any = any_broker();
+            let any_for_members = any_broker();
             let cluster = Self(Arc::new(Inner {
                 dialer,
                 metadata,

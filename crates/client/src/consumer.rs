@@ -177,7 +177,8 @@ impl Consumer {
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             self.state().check_not_subscribed()?;
-            let (admin, config) = (Admin::new(&self.cluster()), self.config());
+            let admin = Admin::new(&self.cluster());
+            let config = self.config();
             let mut found = Vec::with_capacity(partitions.len());
             for (at, span) in look_up(&admin, config.isolation, partitions, end).await {
                 found.push((at, span?));

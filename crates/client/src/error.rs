@@ -547,7 +547,8 @@ mod tests {
         let address: Arc<str> = "a:1".into();
         let address = || address.clone();
         let network = || Arc::new(io::Error::other("cut"));
-        let (api, after) = (ApiKey::Fetch, Duration::from_secs(1));
+        let api = ApiKey::Fetch;
+        let after = Duration::from_secs(1);
         let code = ErrorCode::NOT_CONTROLLER;
         for error in [
             transport::Error::Connect {

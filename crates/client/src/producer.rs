@@ -225,7 +225,8 @@ impl Producer {
                 choose(&unplaced(record, partitions))
             });
         }
-        let (mut wake, mut stopped) = (false, None);
+        let mut wake = false;
+        let mut stopped = None;
         let mut taken = 0;
         {
             let mut accumulator = self.shared.lock();
@@ -767,7 +768,9 @@ impl Sender {
         });
         self.jobs.spawn(boxed(async move {
             let done = |outcomes, throttled| {
-                let (hints, brokers, latency) = (Vec::new(), Vec::new(), sent_at.elapsed());
+                let hints = Vec::new();
+                let brokers = Vec::new();
+                let latency = sent_at.elapsed();
                 JobResult::Produced {
                     node,
                     flight,

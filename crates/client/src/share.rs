@@ -665,7 +665,8 @@ impl ShareConsumer {
 
     fn fetch(&mut self, node: NodeId, fetch: &session::Fetch, acks: Acks) {
         let request = requests::fetch_request(&self.config, &self.member_id, fetch, &acks);
-        let (cluster, max_wait) = (self.cluster.clone(), self.config.max_wait);
+        let cluster = self.cluster.clone();
+        let max_wait = self.config.max_wait;
         self.spawn(node, acks, async move {
             let connection = cluster.node(node).await?;
             let version = connection.version_of::<protocol::ShareFetchRequest>(i16::MAX)?;

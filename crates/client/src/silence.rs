@@ -177,7 +177,8 @@ impl SilenceDetector {
         else {
             return;
         };
-        let (detector, known) = (self.clone(), known.clone());
+        let detector = self.clone();
+        let known = known.clone();
         tokio::spawn(boxed(async move {
             let response = within(
                 witnesses::PROBE_TIMEOUT,
@@ -279,7 +280,8 @@ impl Peer {
     }
 
     fn has_left_since(&self, since: Instant) -> bool {
-        let (candidates, state) = (self.candidates(), self.detector.state());
+        let candidates = self.candidates();
+        let state = self.detector.state();
         candidates
             .iter()
             .filter_map(|id| state.gone_at.get(id))

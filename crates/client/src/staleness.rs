@@ -54,7 +54,8 @@ mod tests {
     #[test]
     fn a_broker_without_news_for_who_asks_early_is_doubted() {
         const MAX_AGE: Duration = Duration::from_millis(100);
-        let (news, old) = (true, false);
+        let news = true;
+        let old = false;
         for (received, expected) in [
             (vec![(0, news)], false),
             (vec![(0, old)], false),
@@ -75,7 +76,8 @@ mod tests {
 
     #[test]
     fn only_an_announced_request_may_be_early_without_news() {
-        let (now, max_age) = (Instant::now(), Duration::from_secs(300));
+        let now = Instant::now();
+        let max_age = Duration::from_secs(300);
         let mut doubt = StalenessCheck::default();
         doubt.on_response(now, true, max_age);
         doubt.expect_no_news();

@@ -112,7 +112,8 @@ impl Connector for Task {
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
-        let (value, plan) = (&record.record.value, &mut self.sink.lock().plan);
+        let value = &record.record.value;
+        let plan = &mut self.sink.lock().plan;
         let folder = plan
             .partitioner
             .folder(&record.record, now_ms())
@@ -188,7 +189,8 @@ impl SinkTask for Task {
             committed: self.committed.get(&run[0].at).cloned(),
         };
         let origins: Vec<_> = records.chunk_by(|a, b| a.at == b.at).map(origin).collect();
-        let (records, fingerprints) = (records.to_vec(), std::mem::take(&mut self.fingerprints));
+        let records = records.to_vec();
+        let fingerprints = std::mem::take(&mut self.fingerprints);
         Box::pin(
             self.sink
                 .run(move |sink| sink.put(&records, &fingerprints, &origins)),
@@ -281,7 +283,9 @@ impl Sink {
             }
         }
         self.has_stopped = true;
-        let (mut reply, now_ms, mut index) = (SinkReply::default(), now_ms(), 0);
+        let mut reply = SinkReply::default();
+        let now_ms = now_ms();
+        let mut index = 0;
         'batch: for run in records.chunk_by(|a, b| a.at == b.at) {
             let partition = self
                 .partitions

@@ -70,7 +70,8 @@ impl<V> TopicCache<V> {
         if topics.values().map(Vec::len).sum::<usize>() >= MAX_ENTRIES {
             topics.clear();
         }
-        let (values, value) = (topics.entry(topic.to_owned()).or_default(), Arc::new(value));
+        let values = topics.entry(topic.to_owned()).or_default();
+        let value = Arc::new(value);
         if values.len() >= MAX_PER_TOPIC {
             values.remove(0);
         }

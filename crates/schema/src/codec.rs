@@ -326,7 +326,8 @@ impl Codec {
         }
         let definition = definition(&*self.registry, id)?;
         if definition.format != self.format {
-            let (found, wanted) = (definition.format, self.format);
+            let found = definition.format;
+            let wanted = self.format;
             return Err(Error::data(format!(
                 "the schema {id} of the record is {found} and not {wanted}"
             )));
@@ -511,7 +512,8 @@ impl Form {
     }
 
     fn encode(&self, id: i32, value: &Value, mapping: Mapping) -> Result<Vec<u8>, Error> {
-        let (mut bytes, defaults) = (Vec::with_capacity(64), mapping.defaults());
+        let mut bytes = Vec::with_capacity(64);
+        let defaults = mapping.defaults();
         SchemaId::Id(id).write(&mut bytes);
         let start = bytes.len();
         match self {
@@ -561,7 +563,8 @@ mod tests {
     fn records_name_their_schema() {
         let registry = Arc::new(Memory::default());
         let codec = Codec::new(registry.clone(), Format::Avro, false, Options::default());
-        let (schema, value) = (person(&["age"]), Value::Struct([36.into()].into()));
+        let schema = person(&["age"]);
+        let value = Value::Struct([36.into()].into());
         let bytes = codec.encode("people", &schema, &value).unwrap();
         assert_eq!(bytes, [0, 0, 0, 0, 1, 2, 72]);
         assert_eq!(
@@ -615,7 +618,8 @@ mod tests {
 
     #[test]
     fn the_registry_is_asked_once_for_each_of_many_topics() {
-        let (registry, schema) = (Arc::new(Memory::default()), person(&["age"]));
+        let registry = Arc::new(Memory::default());
+        let schema = person(&["age"]);
         let codec = Codec::new(registry.clone(), Format::Avro, false, Options::default());
         for topic in 0..100 {
             codec.register(&topic.to_string(), &schema).unwrap();

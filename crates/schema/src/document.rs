@@ -270,7 +270,8 @@ impl fmt::Display for Json {
 fn read(reader: &mut Reader<'_>) -> Result<Json, json::Error> {
     // This also passes over white space.
     reader.is_at_end();
-    let (offset, mut first) = (reader.position(), true);
+    let offset = reader.position();
+    let mut first = true;
     let content = match reader.token()? {
         Token::Null => Content::Null,
         Token::Boolean(value) => Content::Boolean(value),
@@ -320,8 +321,10 @@ fn write_number(digits: &str, numbers: Numbers, out: &mut Writer<'_, String>) {
 
 /// Replaces each byte of a comment with a space, so that offsets stay.
 fn without_comments(text: &str) -> Cow<'_, str> {
-    let (bytes, mut result, mut at, mut in_string) =
-        (text.as_bytes(), Cow::Borrowed(text), 0, false);
+    let bytes = text.as_bytes();
+    let mut result = Cow::Borrowed(text);
+    let mut at = 0;
+    let mut in_string = false;
     let mut copied = 0;
     while let Some(byte) = bytes.get(at) {
         let length = match (in_string, byte, bytes.get(at + 1)) {

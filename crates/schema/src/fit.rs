@@ -66,7 +66,8 @@ fn places<'a>(
     known: &'a Fields,
     wanted: &'a Fields,
 ) -> impl Iterator<Item = (&'a Field, Option<&'a Field>)> {
-    let (mut places, mut open) = (vec![None; known.len()], vec![wanted]);
+    let mut places = vec![None; known.len()];
+    let mut open = vec![wanted];
     while let Some(fields) = open.pop() {
         for field in fields {
             match source_of(field, fields, known) {

@@ -39,14 +39,16 @@ fn row<const N: usize>(values: [Value; N]) -> Value {
 /// The payload is this value and this JSON, and both lead back to it.
 #[track_caller]
 fn check(format: Format, schema: &str, payload: &[u8], value: &Value, json: &str) {
-    let ((registry, codec), record) = (codec(format, schema), framed(payload));
+    let (registry, codec) = codec(format, schema);
+    let record = framed(payload);
     let data = codec.decode(&record).unwrap();
     assert_eq!(data.value, *value);
     assert_eq!(
         codec.encode("t", &data.schema.unwrap(), value).unwrap(),
         record
     );
-    let (mut text, mut bytes) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut bytes = Vec::new();
     RecordDecoder::new(registry.clone())
         .to_json(&record, None, &mut text)
         .unwrap()
@@ -155,7 +157,8 @@ fn a_value_of_any_type_is_json() {
 
 #[test]
 fn json_is_validated_on_request() {
-    let (schema, record) = (r#"{"type":"integer","minimum":5}"#, framed(b"4"));
+    let schema = r#"{"type":"integer","minimum":5}"#;
+    let record = framed(b"4");
     assert_eq!(
         codec(Format::Json, schema).1.decode(&record).unwrap().value,
         Value::Int64(4)
@@ -182,8 +185,8 @@ fn a_header_may_name_the_schema() {
         ),
         (Format::Protobuf, two_messages, &[2, 2], &[8, 1]),
     ] {
-        let ((registry, codec), prefixed) =
-            (codec(format, schema), framed(&[indexes, payload].concat()));
+        let (registry, codec) = codec(format, schema);
+        let prefixed = framed(&[indexes, payload].concat());
         let guid = registry.guid(1).unwrap();
         let (by_guid, rest) = codec.move_id_to_header(&prefixed).unwrap();
         assert_eq!(
@@ -242,7 +245,8 @@ fn the_decoder_follows_references_and_leaves_other_data_alone() {
         };
         registry.register("u", &definition).unwrap().to_be_bytes()
     };
-    let (decoder, mut json) = (RecordDecoder::new(registry.clone()), String::new());
+    let decoder = RecordDecoder::new(registry.clone());
+    let mut json = String::new();
     assert_eq!(decoder.to_json(b"text", None, &mut json), Ok(None));
     assert!(matches!(
         decoder.to_json(&7_i64.to_be_bytes(), None, &mut json),
@@ -392,10 +396,8 @@ fn a_number_goes_to_the_member_of_a_union_that_holds_it() {
 
 #[test]
 fn a_double_does_not_become_an_infinite_float() {
-    let (codec, double) = (
-        codec(Format::Avro, r#""float""#).1,
-        Arc::new(crate::data::Schema::float64()),
-    );
+    let codec = codec(Format::Avro, r#""float""#).1;
+    let double = Arc::new(crate::data::Schema::float64());
     for (number, is_written) in [(0.1, true), (f64::INFINITY, true), (1e300, false)] {
         assert_eq!(
             codec.encode("t", &double, &Value::Float64(number)).is_ok(),

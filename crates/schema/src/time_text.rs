@@ -12,11 +12,11 @@ pub(crate) fn timestamp_text(seconds: i64, nanos: i64) -> Option<String> {
     if !TIMESTAMP_SECONDS.contains(&seconds) || !(0..=MAX_NANOS).contains(&nanos) {
         return None;
     }
-    let ((year, month, day), time) = (
-        date_from_days(seconds.div_euclid(86_400)),
-        seconds.rem_euclid(86_400),
-    );
-    let (hour, minute, second) = (time / 3_600, time / 60 % 60, time % 60);
+    let (year, month, day) = date_from_days(seconds.div_euclid(86_400));
+    let time = seconds.rem_euclid(86_400);
+    let hour = time / 3_600;
+    let minute = time / 60 % 60;
+    let second = time % 60;
     Some(format!(
         "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{}Z",
         fraction_text(nanos)
@@ -53,7 +53,8 @@ pub(crate) fn timestamp(text: &str) -> Option<(i64, i64)> {
         _ => return None,
     };
     let (time, nanos) = split_fraction(time)?;
-    let ([year, month, day], [hour, minute, second]) = (numbers(date, '-')?, numbers(time, ':')?);
+    let [year, month, day] = numbers(date, '-')?;
+    let [hour, minute, second] = numbers(time, ':')?;
     let days = days_from_date(year, month, day);
     let seconds = days * 86_400 + hour * 3_600 + minute * 60 + second - offset;
     let is_valid =

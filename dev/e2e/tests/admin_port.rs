@@ -59,7 +59,8 @@ fn leaked_connections_do_not_stop_the_broker() {
         .find_map(|line| Some(line.split_once(ADDRESSES)?.1.to_owned()))
         .unwrap();
     let (kafka, admin) = addresses.split_once(' ').unwrap();
-    let (kafka, admin) = (kafka.parse().unwrap(), admin.parse().unwrap());
+    let kafka = kafka.parse().unwrap();
+    let admin = admin.parse().unwrap();
 
     // Some systems refuse to raise it so far, and then usually allow enough.
     let maximum = getrlimit(Resource::Nofile).maximum;

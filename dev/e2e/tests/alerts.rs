@@ -274,10 +274,8 @@ fn a_disk_fails() {
         Alert::silent("MainstemLogDirectoryOffline", [&node]),
         Alert::silent("MainstemDown", [&node]),
     ];
-    let (suffix, failure) = (
-        "t-0/00000000000000000000.log",
-        Failure::Error(io::ErrorKind::Other),
-    );
+    let suffix = "t-0/00000000000000000000.log";
+    let failure = Failure::Error(io::ErrorKind::Other);
     node.disk.inject(Fault {
         operation: Operation::Sync,
         suffix,

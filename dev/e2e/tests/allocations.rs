@@ -71,7 +71,8 @@ fn a_batch_is_not_copied_between_socket_and_log() {
         .connect()
         .create_with("t", 1, &[("mainstem.durability", "os")]);
     let connect = || TcpStream::connect(broker.address()).unwrap();
-    let (mut producer, mut consumer) = (connect(), connect());
+    let mut producer = connect();
+    let mut consumer = connect();
     let mut room = vec![0; 4 << 20];
     for value_bytes in [40_000, 200_000, 1_000_000] {
         let value = vec![7; value_bytes];

@@ -237,7 +237,8 @@ fn clients_that_vanish_disturb_nobody() {
 #[test]
 fn a_slow_client_is_served() {
     let broker = TestBroker::start();
-    let (mut slow, mut other) = (broker.connect(), broker.connect());
+    let mut slow = broker.connect();
+    let mut other = broker.connect();
     let segments = protocol::encode_request(9, None, &MetadataRequest::default(), 9).unwrap();
     for byte in segments.concat() {
         slow.send_bytes(&[byte]);
@@ -281,7 +282,8 @@ fn answers_that_nobody_reads_are_not_piled_up() {
     wire.append("t", 0, &["x".repeat(8 << 20).as_str()]);
     // What was just appended may be shared by all who read it.
     broker.restart();
-    let (mut greedy, mut other) = (broker.connect(), broker.connect());
+    let mut greedy = broker.connect();
+    let mut other = broker.connect();
     let request = with_room(fetch_request(&[("t", 0, 0)]));
     let at_once: Vec<_> = (0..100)
         .flat_map(|id| protocol::encode_request(id, None, &request, 12).unwrap())

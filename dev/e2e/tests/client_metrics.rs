@@ -29,7 +29,8 @@ fn subscribe(wire: &mut Wire, values: &[(&str, &str)]) -> ErrorCode {
 /// Returns OpenTelemetry's `MetricsData` with gauges of the value 7 and one attribute.
 fn gauges(names: &[&str], (key, value): (&str, &str)) -> Vec<u8> {
     let field = |number: u8, parts: &[&[u8]]| {
-        let (content, length) = (parts.concat(), u16::try_from(parts.concat().len()).unwrap());
+        let content = parts.concat();
+        let length = u16::try_from(parts.concat().len()).unwrap();
         [
             &[number << 3 | 2, length as u8 | 0x80, (length >> 7) as u8],
             &content[..],

@@ -81,7 +81,8 @@ impl Cluster {
                 ("controller.quorum.bootstrap.servers", &*controller),
             ],
         };
-        let (node_id, own) = (id.to_string(), (self.settings)(id));
+        let node_id = id.to_string();
+        let own = (self.settings)(id);
         let own: Vec<_> = own
             .iter()
             .map(|(key, value)| (*key, value.as_str()))
@@ -271,7 +272,8 @@ impl Load {
     pub(crate) fn start(cluster: &Cluster) -> Self {
         let addresses = Arc::new(Mutex::new(cluster.addresses()));
         let is_over = Arc::new(AtomicBool::new(false));
-        let (nodes, ends) = (addresses.clone(), is_over.clone());
+        let nodes = addresses.clone();
+        let ends = is_over.clone();
         let producer = thread::spawn(move || {
             let mut acknowledged = Vec::new();
             for number in 0.. {
@@ -464,7 +466,8 @@ fn a_leader_with_damage_hands_over_and_is_repaired() {
     let node = cluster.nodes[1].as_mut().unwrap();
     // Afterwards, the records are in the file only.
     node.restart();
-    let (path, whole) = (node.data().join("t-0/00000000000000000000.log"), file(node));
+    let path = node.data().join("t-0/00000000000000000000.log");
+    let whole = file(node);
     let are_in_sync = || (cluster.partition(1, "t")?.isr_nodes.len() == 3).then_some(());
     let leader = || {
         cluster

@@ -90,7 +90,8 @@ pub(crate) fn set(wire: &mut Wire, resource_type: i8, name: &str, (key, value): 
 /// Reads a partition to its end as Kafka's consumers do, which leave out the aborted transactions that each answer names.
 #[track_caller]
 pub(crate) fn read(wire: &mut Wire, topic: &str, isolation_level: i8) -> Vec<Row> {
-    let (mut rows, mut from) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut from = 0;
     loop {
         let request = FetchRequest {
             isolation_level,
@@ -338,7 +339,8 @@ fn the_speed_can_change() {
 
 /// A log with transactions of several producers, as another broker has left it: key `a` has values of committed and aborted ones.
 fn log_with_transactions() -> Vec<u8> {
-    let (mut log, mut at) = (Vec::new(), 0);
+    let mut log = Vec::new();
+    let mut at = 0;
     for round in 0..40 {
         for (producer, committed) in [(1, true), (2, false)] {
             let value = format!(
@@ -361,7 +363,8 @@ fn log_with_transactions() -> Vec<u8> {
                 committed,
                 coordinator_epoch: 0,
             };
-            let (producer, epoch) = (ProducerId(producer), ProducerEpoch(0));
+            let producer = ProducerId(producer);
+            let epoch = ProducerEpoch(0);
             log.extend_from_slice(&control::end_transaction(
                 placement, producer, epoch, marker,
             ));

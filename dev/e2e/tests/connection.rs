@@ -450,7 +450,8 @@ fn connections_from_one_address_are_limited() {
         ],
     ] {
         let broker = TestBroker::with(&settings);
-        let (mut first, mut second) = (broker.connect(), broker.connect());
+        let mut first = broker.connect();
+        let mut second = broker.connect();
         first.expect_open();
         second.expect_open();
         broker.connect().expect_closed();
@@ -468,7 +469,8 @@ fn connections_from_one_address_are_limited() {
 #[test]
 fn connections_in_total_are_limited() {
     let broker = TestBroker::with(&[("max.connections", "2")]);
-    let (mut first, mut second) = (broker.connect(), broker.connect());
+    let mut first = broker.connect();
+    let mut second = broker.connect();
     first.expect_open();
     second.expect_open();
     let mut third = broker.connect();

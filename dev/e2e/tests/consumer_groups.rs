@@ -97,7 +97,8 @@ impl Member {
     }
 
     fn with_pattern(id: &str, pattern: &str) -> Self {
-        let (subscribed_topic_names, subscribed_topic_regex) = (None, Some(text(pattern)));
+        let subscribed_topic_names = None;
+        let subscribed_topic_regex = Some(text(pattern));
         Self(ConsumerGroupHeartbeatRequest {
             subscribed_topic_names,
             subscribed_topic_regex,
@@ -152,7 +153,8 @@ impl Member {
     }
 
     fn commit(&self, wire: &mut Wire, version: i16, epoch: i32, partition: i32) -> ErrorCode {
-        let (member_id, generation_id_or_member_epoch) = (self.0.member_id.clone(), epoch);
+        let member_id = self.0.member_id.clone();
+        let generation_id_or_member_epoch = epoch;
         let request = OffsetCommitRequest {
             member_id,
             generation_id_or_member_epoch,
@@ -491,7 +493,8 @@ fn a_classic_group_becomes_a_consumer_group_and_a_classic_one_again() {
     let mut round = |wire: &mut Wire| {
         let joined = ask(wire, 3, &join, |response| response.error_code);
         join.member_id = joined.member_id.clone();
-        let (member_id, generation_id) = (joined.member_id, joined.generation_id);
+        let member_id = joined.member_id;
+        let generation_id = joined.generation_id;
         let sync = SyncGroupRequest {
             group_id: text(GROUP),
             member_id,

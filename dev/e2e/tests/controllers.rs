@@ -239,7 +239,9 @@ fn requests_are_carried_out_by_the_next_controller() {
     };
     thread::scope(|scope| {
         for node in nodes.values() {
-            let (mut wire, trial, is_gone) = (node.connect(), &trial, &is_gone);
+            let mut wire = node.connect();
+            let trial = &trial;
+            let is_gone = &is_gone;
             scope.spawn(move || {
                 // Each is answered, if only to say that there is no controller.
                 eventually("the next controller answers", || {

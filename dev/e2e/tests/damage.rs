@@ -16,7 +16,8 @@ fn flip(path: &Path, at: usize) {
 /// Positions of the batches in a segment.
 fn positions(path: &Path) -> Vec<usize> {
     let content = fs::read(path).unwrap();
-    let (mut positions, mut at) = (Vec::new(), 0);
+    let mut positions = Vec::new();
+    let mut at = 0;
     while let Ok(header) = records::BatchHeader::read(&content[at..]) {
         positions.push(at);
         at += header.size_in_bytes();

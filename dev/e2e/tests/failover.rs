@@ -227,7 +227,8 @@ fn a_restarted_broker_replaces_its_registration_and_a_copy_does_not() {
         (epoch, 6000, ErrorCode::DUPLICATE_BROKER_REGISTRATION),
         (epoch, 5000, ErrorCode::NONE),
     ] {
-        let (incarnation_id, log_dirs) = (Uuid::from_u128(2), vec![Uuid::from_u128(directory)]);
+        let incarnation_id = Uuid::from_u128(2);
+        let log_dirs = vec![Uuid::from_u128(directory)];
         let next = BrokerRegistrationRequest {
             incarnation_id,
             previous_broker_epoch,

@@ -46,7 +46,8 @@ fn by_id(mut request: FetchRequest, id: Uuid) -> FetchRequest {
 #[test]
 fn a_fetch_waits_for_min_bytes() {
     let broker = TestBroker::start();
-    let (mut consumer, mut producer) = (broker.connect(), broker.connect());
+    let mut consumer = broker.connect();
+    let mut producer = broker.connect();
     producer.create("t", 2);
     let one = batch(&["x"]);
     let request = FetchRequest {
@@ -153,7 +154,8 @@ fn an_error_does_not_wait() {
 #[test]
 fn a_deleted_topic_does_not_wait() {
     let broker = TestBroker::start();
-    let (mut consumer, mut admin) = (broker.connect(), broker.connect());
+    let mut consumer = broker.connect();
+    let mut admin = broker.connect();
     admin.create("t", 1);
     consumer.send(
         12,

@@ -97,7 +97,8 @@ fn the_write_ahead_log_gives_way_on_a_full_disk() {
         paths.any(|path| path.extension().is_some_and(|extension| extension == "wal"))
     };
     let mut broker = TestBroker::in_folder(folder, &[]).unwrap();
-    let (mut wire, value) = (broker.connect(), "x".repeat(500));
+    let mut wire = broker.connect();
+    let value = "x".repeat(500);
     wire.create("t", 2);
     let mut acknowledged = [0, 0];
     let mut produce = |partition: usize| {
@@ -146,7 +147,8 @@ fn a_move_pauses_before_its_disk_is_full() {
     let folder = tempfile::tempdir().unwrap();
     // The twentieth that stays free must be more than a log of this size preallocates at once.
     let _disk = SmallDisk::mount(folder.path(), "200m");
-    let (data, reserve) = (folder.path().join("data"), folder.path().join("reserve"));
+    let data = folder.path().join("data");
+    let reserve = folder.path().join("reserve");
     fs::write(&reserve, vec![0; 184 << 20]).unwrap();
     let log_dirs = data.display().to_string();
     let cluster = Cluster::with(2, move |id| {
@@ -157,7 +159,8 @@ fn a_move_pauses_before_its_disk_is_full() {
     });
     cluster.create("t", &[1], &[]);
     cluster.create("other", &[2], &[]);
-    let (mut wire, value) = (cluster.connect(1), "x".repeat(100_000));
+    let mut wire = cluster.connect(1);
+    let value = "x".repeat(100_000);
     (0..120).for_each(|_| _ = wire.append("t", 0, &[&value]));
     assert_eq!(reassign(&cluster, 1, Some(&[2])), 0);
     let free = || {

@@ -179,7 +179,8 @@ fn who_may_commit() {
 #[test]
 fn metadata_comes_back() {
     let (_broker, mut wire) = start();
-    let (fits, too_long) = ("m".repeat(4096), "m".repeat(4097));
+    let fits = "m".repeat(4096);
+    let too_long = "m".repeat(4097);
     let mut request = with_metadata(commit_request("g", "t", 0, 5), &fits);
     request.topics[0].partitions[0].committed_leader_epoch = 3;
     assert_eq!(commit_as(&mut wire, 9, &request), ErrorCode::NONE);

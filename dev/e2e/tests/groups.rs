@@ -416,7 +416,8 @@ fn only_the_leader_learns_the_members() {
     let mut second = Member::new(&broker);
     second.begin_join();
     first.sees_a_round();
-    let (of_first, of_second) = (first.join(), second.end_join());
+    let of_first = first.join();
+    let of_second = second.end_join();
     assert_eq!(
         (&of_first.leader, &of_second.leader),
         (&first.id(), &first.id())
@@ -468,7 +469,8 @@ fn followers_wait_for_the_leader() {
         !follower.wire.has_bytes_within(Duration::from_millis(20)),
         "the follower did not wait"
     );
-    let (leader_id, follower_id) = (leader.id(), follower.id());
+    let leader_id = leader.id();
+    let follower_id = follower.id();
     assert_eq!(
         *leader
             .sync(&[(&leader_id, b"one"), (&follower_id, b"two")])
@@ -602,7 +604,8 @@ fn members_leave_together() {
         .iter()
         .map(|member| ErrorCode(member.error_code))
         .collect();
-    let (fenced, unknown) = (ErrorCode::FENCED_INSTANCE_ID, ErrorCode::UNKNOWN_MEMBER_ID);
+    let fenced = ErrorCode::FENCED_INSTANCE_ID;
+    let unknown = ErrorCode::UNKNOWN_MEMBER_ID;
     assert_eq!(
         (answer.error_code, codes),
         (

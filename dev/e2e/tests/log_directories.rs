@@ -158,7 +158,8 @@ fn leader_and_follower_move_while_they_are_written_and_read() {
                 }
             }
         });
-        let (mut wire, mut count) = (cluster.connect(1), 0);
+        let mut wire = cluster.connect(1);
+        let mut count = 0;
         while !mover.is_finished() {
             // Not one request fails.
             assert_eq!(wire.append("t", 0, &[&count.to_string()]), count);

@@ -131,7 +131,8 @@ fn authenticate(
 }
 
 fn add_scram_user(wire: &mut Wire, hash: Hash, name: &str, password: &str) {
-    let (salt, iterations) = (b"salt", NonZeroU32::new(4096).unwrap());
+    let salt = b"salt";
+    let iterations = NonZeroU32::new(4096).unwrap();
     let upsertion = ScramCredentialUpsertion {
         name: text(name),
         mechanism: if hash == Hash::Sha256 { 1 } else { 2 },

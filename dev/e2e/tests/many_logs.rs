@@ -127,7 +127,8 @@ fn only_a_deletion_deletes_a_log() {
     }
     broker.stop();
     // As after a crash between the decision and the removal.
-    let (data, kept) = (broker.data(), broker.folder().path().join("kept"));
+    let data = broker.data();
+    let kept = broker.folder().path().join("kept");
     copy(&data.join("t-0"), &kept);
     broker.restart();
     delete(&mut broker.connect(), "t");

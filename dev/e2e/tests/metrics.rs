@@ -526,10 +526,9 @@ fn who_waits_is_in_purgatory() {
     wire.create("t", 1);
     let purgatory =
         r#"kafka_server_delayedoperationpurgatory_purgatorysize{delayedOperation="Fetch"}"#;
-    let (fetched, remote) = (
-        r#"kafka_server_brokertopicmetrics_totalfetchrequests_total{topic="t"}"#,
-        r#"kafka_network_requestmetrics_remotetimems{request="FetchConsumer",quantile="0.5"}"#,
-    );
+    let fetched = r#"kafka_server_brokertopicmetrics_totalfetchrequests_total{topic="t"}"#;
+    let remote =
+        r#"kafka_network_requestmetrics_remotetimems{request="FetchConsumer",quantile="0.5"}"#;
     let mut waiting = broker.connect();
     let fetch = FetchRequest {
         max_wait_ms: 60_000,
@@ -593,10 +592,8 @@ fn totals_outlive_topics() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["a", "b"]);
-    let (all, of_topic) = (
-        "kafka_server_brokertopicmetrics_messagesin_total",
-        r#"kafka_server_brokertopicmetrics_messagesin_total{topic="t"}"#,
-    );
+    let all = "kafka_server_brokertopicmetrics_messagesin_total";
+    let of_topic = r#"kafka_server_brokertopicmetrics_messagesin_total{topic="t"}"#;
     check(&broker, &[(all, Is(2.0)), (of_topic, Is(2.0))]);
     let topics = vec![DeleteTopicState {
         name: Some(text("t")),

@@ -42,7 +42,8 @@ impl Node {
         voters: &BTreeMap<i32, SocketAddr>,
         settings: &[(&str, &str)],
     ) -> Self {
-        let (address, admin) = (free_address(), free_address());
+        let address = free_address();
+        let admin = free_address();
         let (roles, listeners) = match voters.get(&id) {
             Some(own) => (
                 "broker,controller",

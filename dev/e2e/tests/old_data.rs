@@ -43,7 +43,8 @@ fn unpack(archive: &Path, into: &Path) {
             .trim_end_matches(['\0', ' '])
             .to_owned()
     };
-    let (mut rest, mut long_name) = (&bytes[..], None);
+    let mut rest = &bytes[..];
+    let mut long_name = None;
     while let Some((header, content)) = rest
         .split_at_checked(BLOCK)
         .filter(|(header, _)| header[0] != 0)
@@ -68,12 +69,11 @@ fn unpack(archive: &Path, into: &Path) {
 }
 
 fn partition(wire: &mut Wire, topic: &str, index: i32) -> Value {
-    let (start, end) = (
-        wire.list_offset(topic, index, -2).offset,
-        wire.list_offset(topic, index, -1).offset,
-    );
+    let start = wire.list_offset(topic, index, -2).offset;
+    let end = wire.list_offset(topic, index, -1).offset;
     let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
-    let (mut count, mut at) = (0, start);
+    let mut count = 0;
+    let mut at = start;
     while at < end {
         let part = wire.fetch(topic, index, at);
         assert_eq!(part.error_code, 0, "{topic}-{index} at {at}");

@@ -69,7 +69,8 @@ fn probes_respond_while_a_start_waits_for_the_disk() {
     node.stop();
     let disk = node.disk.clone();
     let hold_next_operation = || {
-        let ((arrive, arrived), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+        let (arrive, arrived) = mpsc::channel();
+        let (release, released) = mpsc::channel::<()>();
         disk.interrupt(0, move || {
             let _ = arrive.send(());
             let _ = released.recv();

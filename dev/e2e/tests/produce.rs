@@ -139,7 +139,8 @@ fn any_number_of_requests_may_arrive_together() {
         let broker = TestBroker::with(&[("mainstem.durability", durability)]);
         let mut wire = broker.connect();
         wire.create("t", 1);
-        let (mut bytes, mut sent) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut sent = Vec::new();
         for _ in 0..500 {
             let (id, frame) = wire.prepare(9, &produce_request("t", 0, batch(&["x"])));
             bytes.extend(frame);
@@ -315,10 +316,8 @@ fn offset_and_epoch_are_patched_in_place() {
     let sent = filled(plain().partition_leader_epoch(LeaderEpoch(77)), &["c"]);
     check(&wire.produce("t", 0, sent.clone()), ErrorCode::NONE);
     let stored = wire.fetch("t", 0, 2).records.unwrap().into_bytes();
-    let (before, after) = (
-        BatchHeader::read(&sent).unwrap(),
-        BatchHeader::read(&stored).unwrap(),
-    );
+    let before = BatchHeader::read(&sent).unwrap();
+    let after = BatchHeader::read(&stored).unwrap();
     assert_eq!(
         (after.base_offset, after.partition_leader_epoch),
         (Offset(2), LeaderEpoch(0))
@@ -511,7 +510,8 @@ fn long_batches_keep_their_place() {
         requests.push(produce_request("t", 1, small));
         requests.push(produce_request("t", 0, long.clone()));
     }
-    let (mut bytes, mut sent) = (Vec::new(), Vec::new());
+    let mut bytes = Vec::new();
+    let mut sent = Vec::new();
     for request in &requests {
         let (id, frame) = wire.prepare(9, request);
         bytes.extend(frame);

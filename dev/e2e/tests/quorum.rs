@@ -44,7 +44,8 @@ impl Name {
             target: Arc::new(target.into()),
             connections: Arc::default(),
         };
-        let (target, connections) = (name.target.clone(), name.connections.clone());
+        let target = name.target.clone();
+        let connections = name.connections.clone();
         thread::spawn(move || {
             for client in listener
                 .incoming()
@@ -438,7 +439,8 @@ fn a_static_quorum_is_upgraded_and_changes_its_voters() {
         (2, &[1, 2, 3, 4]),
         (1, &[2, 3, 4]),
     ] {
-        let (voter_directory_id, port) = (key(voter_id).directory, ports[voter_id as usize - 1]);
+        let voter_directory_id = key(voter_id).directory;
+        let port = ports[voter_id as usize - 1];
         eventually("the voters have changed", || {
             if expected.contains(&voter_id) {
                 let listeners = vec![Listener {

@@ -130,7 +130,8 @@ fn a_throttled_connection_is_answered_at_once_and_then_muted() {
     );
     let request = |bytes| produce_request("t", 0, batch(&["x".repeat(bytes).as_str()]));
     // 10.4 seconds of the quota, of which 10 are free. The second request is already there.
-    let (mut wire, begun) = (broker.connect().as_client("slow"), Instant::now());
+    let mut wire = broker.connect().as_client("slow");
+    let begun = Instant::now();
     let frames = [
         wire.prepare(9, &request(104_000)).1,
         wire.prepare(9, &request(1)).1,
@@ -191,7 +192,8 @@ fn request_time_is_limited_for_every_api() {
         "request_percentage",
         Some(1e-12),
     );
-    let (mut busy, mut other) = (broker.connect().as_client("busy"), broker.connect());
+    let mut busy = broker.connect().as_client("busy");
+    let mut other = broker.connect();
     let throttle_ms = eventually("it is throttled", || {
         assert_eq!(
             other.latest(&MetadataRequest::default()).throttle_time_ms,

@@ -188,7 +188,8 @@ fn a_folder_of_another_cluster_is_refused() {
     assert_eq!(fs::read_to_string(&path).unwrap(), before);
     // A second folder that belongs to somebody else.
     let mut other = TestBroker::start();
-    let (ours, theirs) = (before, other.cluster_id().to_owned());
+    let ours = before;
+    let theirs = other.cluster_id().to_owned();
     other.stop();
     let both = format!("{},{}", broker.data().display(), other.data().display());
     let refused = TestBroker::in_folder(

@@ -53,7 +53,8 @@ fn check(wire: &mut Wire, what: &str, ask: impl Fn(&mut Wire, usize)) {
     time(1);
     let mut seen = Vec::new();
     for _ in 0..ATTEMPTS {
-        let (few, many) = (time(FEW), time(MANY));
+        let few = time(FEW);
+        let many = time(MANY);
         if many <= few.max(Duration::from_millis(1)) * AT_MOST {
             return;
         }

@@ -168,10 +168,8 @@ fn internal_topics_are_created_and_tasks_get_standbys() {
             ..counting()
         },
     ];
-    let (mut a, mut b) = (
-        Member::new("a", topology.clone()),
-        Member::new("b", topology),
-    );
+    let mut a = Member::new("a", topology.clone());
+    let mut b = Member::new("b", topology);
     b.0.user_endpoint = Some(Endpoint {
         host: text("b.example"),
         port: 7070,
@@ -229,10 +227,8 @@ fn internal_topics_are_created_and_tasks_get_standbys() {
 fn a_task_moves_after_its_warm_up() {
     let (_broker, mut wire) = start(&[("group.streams.acceptable.recovery.lag", "10")]);
     let wire = &mut wire;
-    let (mut a, mut b) = (
-        Member::new("a", vec![counting()]),
-        Member::new("b", vec![counting()]),
-    );
+    let mut a = Member::new("a", vec![counting()]);
+    let mut b = Member::new("b", vec![counting()]);
     expect_tasks(wire, &mut [(&mut a, "0_0 0_1")]);
     let sum = |offset| {
         Some(vec![TaskOffset {

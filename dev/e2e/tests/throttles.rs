@@ -17,10 +17,8 @@ fn check(side: &str, broker: i32) {
     let cluster = Cluster::with(2, |_| {
         vec![("broker.session.timeout.ms", "600000".to_owned())]
     });
-    let (rate, replicas) = (
-        format!("{side}.replication.throttled.rate"),
-        format!("{side}.replication.throttled.replicas"),
-    );
+    let rate = format!("{side}.replication.throttled.rate");
+    let replicas = format!("{side}.replication.throttled.replicas");
     cluster.create("t", &[1], &[]);
     cluster.create(
         "in-sync",
@@ -54,7 +52,8 @@ fn check(side: &str, broker: i32) {
     (0..20).for_each(|_| _ = wire.append("in-sync", 0, &[&value]));
     assert_eq!(copied(), 1);
 
-    let (expected, began) = (file(cluster.nodes[0].as_ref().unwrap()), Instant::now());
+    let expected = file(cluster.nodes[0].as_ref().unwrap());
+    let began = Instant::now();
     set(
         &mut cluster.connect(broker),
         BROKER,

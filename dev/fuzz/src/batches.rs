@@ -230,7 +230,9 @@ pub fn builder(data: &[u8]) {
                 value: choices.nullable(),
             })
             .collect::<Vec<_>>();
-        let (timestamp, key, value) = (choices.i64(), choices.nullable(), choices.nullable());
+        let timestamp = choices.i64();
+        let key = choices.nullable();
+        let value = choices.nullable();
         let record = NewRecord {
             timestamp,
             key,

@@ -38,7 +38,8 @@ fn check(compression: Compression, data: &[u8]) {
         Err(Error::Inflate { .. }) => {}
         Err(other) => panic!("not an error of a codec: {other}"),
     }
-    let (mut compressed, mut again) = (Vec::new(), Vec::new());
+    let mut compressed = Vec::new();
+    let mut again = Vec::new();
     Codec::new(compression).compress(data, &mut compressed);
     compression
         .inflate(&compressed, data.len(), &mut again)

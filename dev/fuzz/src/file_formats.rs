@@ -34,7 +34,8 @@ pub(crate) fn json_seeds() -> Vec<Vec<u8>> {
 /// Two blocks of two records each.
 pub(crate) fn avro_seeds() -> Vec<Vec<u8>> {
     let short = |bytes: &[u8]| [&[2 * bytes.len() as u8][..], bytes].concat();
-    let (schema, sync) = (br#"{"type":"map","values":["null","string"]}"#, [7; 16]);
+    let schema = br#"{"type":"map","values":["null","string"]}"#;
+    let sync = [7; 16];
     let block = [&[4][..], &short(b"\x02\x02k\x02\x04ab\x00\x00"), &sync].concat();
     vec![
         [

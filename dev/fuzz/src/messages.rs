@@ -20,7 +20,8 @@ pub(crate) struct Kind {
 
 impl Kind {
     const fn of<M: Message>() -> Self {
-        let (first, last) = (*M::VERSIONS.start(), *M::VERSIONS.end());
+        let first = *M::VERSIONS.start();
+        let last = *M::VERSIONS.end();
         Self {
             first,
             last,
@@ -137,7 +138,8 @@ pub fn primitives(data: &[u8]) {
     let mut choices = Choices(choices);
     let mut reader = Reader::new(Bytes::copy_from_slice(bytes));
     while !choices.0.is_empty() {
-        let (before, flexible) = (reader.remaining(), choices.flag());
+        let before = reader.remaining();
+        let flexible = choices.flag();
         let read = read_one(&mut reader, choices.below(20), flexible);
         assert!(reader.remaining() <= before);
         if read.is_ok_and(|count| count > before) {

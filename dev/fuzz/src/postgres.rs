@@ -38,7 +38,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
                 .concat(),
             None => vec![1; kind.length().max(2) as usize],
         };
-        let (oid, length) = (kind.oid().to_be_bytes(), (value.len() as u32).to_be_bytes());
+        let oid = kind.oid().to_be_bytes();
+        let length = (value.len() as u32).to_be_bytes();
         let parts: [&[u8]; 6] = [
             b"P\0SELECT $1, $1\0\0\x01",
             &oid,
@@ -80,7 +81,8 @@ pub fn postgres_connection(data: &[u8]) {
 }
 
 fn respond(input: &[u8], read_bytes: usize) -> Vec<u8> {
-    let (mut connection, mut server) = (Connection::default(), FakeServer::default());
+    let mut connection = Connection::default();
+    let mut server = FakeServer::default();
     for bytes in input.chunks(read_bytes) {
         if connection.receive(bytes, &mut server) == Next::Close {
             break;

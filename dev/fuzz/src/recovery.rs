@@ -40,7 +40,8 @@ fn names() -> Vec<String> {
 
 /// An input is a list of files: which one, the length in two bytes, the content.
 pub fn log_recovery(data: &[u8]) {
-    let (names, mut rest) = (names(), Choices(data));
+    let names = names();
+    let mut rest = Choices(data);
     let disk = MemoryFileSystem::new();
     let mut trusted = false;
     for _ in 0..names.len() {
@@ -112,7 +113,8 @@ pub fn log_recovery(data: &[u8]) {
 /// Reads everything from start to end, which is in order unless a checkpoint said that there is no need to look. Returns the
 /// offset from which on nothing is left: files may prove that offsets were given out whose records are lost.
 fn read_all(log: &Log, trusted: bool) -> Result<Offset, Error> {
-    let (mut at, end) = (log.log_start_offset(), log.log_end_offset());
+    let mut at = log.log_start_offset();
+    let end = log.log_end_offset();
     assert!(Offset::ZERO <= at && at <= end);
     while at < end {
         let read = Read {
@@ -229,7 +231,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
 }
 
 fn archive(disk: &MemoryFileSystem) -> Vec<u8> {
-    let (names, files) = (names(), disk.files());
+    let names = names();
+    let files = disk.files();
     let place = |path: &std::path::Path| {
         names
             .iter()

@@ -182,10 +182,8 @@ pub(crate) fn protobuf_schemas() -> Vec<Vec<u8>> {
         r#"syntax = "proto3"; package google.protobuf; message BytesValue { bytes value = 1; }"#;
     let wrapper = ParsedSchema::parse(Format::Protobuf, wrapper, &[]).expect("a seed is a schema");
     let descriptor = |schema: &ParsedSchema| {
-        let (json, mut bytes) = (
-            format!("\"{}\"", schema.serialized().unwrap_or_default()),
-            Vec::new(),
-        );
+        let json = format!("\"{}\"", schema.serialized().unwrap_or_default());
+        let mut bytes = Vec::new();
         wrapper
             .from_json(&json, None, &mut bytes)
             .expect("a descriptor is in Base64");

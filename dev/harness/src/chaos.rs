@@ -145,7 +145,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
         }
     };
     let programs = prepare(&tools, mainstem)?;
-    let (started, mut faults) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut faults = 0;
     for row in &options.rows {
         let released = options.from.clone().filter(|_| *row == rows::UPGRADE);
         if *row == rows::UPGRADE && released.is_none() {
@@ -236,10 +237,8 @@ pub(crate) fn check_stalls(_: &Tools) -> Result<()> {
 /// Runs a suite as a round that prints its progress.
 fn check_suite(programs: &Programs, name: &str) -> Result<()> {
     let run = std::process::id().into();
-    let (status, folder) = (
-        round_command(programs, name, 1, run)?.status()?,
-        folder_of(name, run),
-    );
+    let status = round_command(programs, name, 1, run)?.status()?;
+    let folder = folder_of(name, run);
     ensure!(
         status.success(),
         "see above; logs are in {}",
@@ -262,11 +261,9 @@ pub(crate) fn prepare(tools: &Tools, mainstem: PathBuf) -> Result<Programs> {
     };
     let folder = tools_folder()?;
     let librdkafka = tools.librdkafka().join("src").display().to_string();
-    let (include, library, path) = (
-        format!("-I{librdkafka}"),
-        format!("-L{librdkafka}"),
-        format!("-Wl,-rpath,{librdkafka}"),
-    );
+    let include = format!("-I{librdkafka}");
+    let library = format!("-L{librdkafka}");
+    let path = format!("-Wl,-rpath,{librdkafka}");
     compile(
         &folder,
         "send",

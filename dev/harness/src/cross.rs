@@ -144,10 +144,8 @@ pub fn batch_file(tool: &str) -> String {
 }
 
 fn provision_rust() -> Result<()> {
-    let (folder, packages) = (
-        tool("rust"),
-        RUST.map(|name| format!("{name}={RUST_VERSION}")),
-    );
+    let folder = tool("rust");
+    let packages = RUST.map(|name| format!("{name}={RUST_VERSION}"));
     let installed = piece(&folder, &packages.join(" "), || {
         fs::remove_dir_all(&folder)?;
         let mut create = Command::new("micromamba");

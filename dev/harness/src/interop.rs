@@ -202,7 +202,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
     };
     let ran: Vec<SuiteResult<'_>> = thread::scope(|scope| {
         let worker = |next: fn(&mut VecDeque<&'static Suite>) -> Option<&'static Suite>| {
-            let (queue, run_suite) = (&queue, &run_suite);
+            let queue = &queue;
+            let run_suite = &run_suite;
             let take = move || next(&mut queue.lock().expect("nobody panics with it"));
             scope.spawn(move || std::iter::from_fn(|| take().map(run_suite)).collect::<Vec<_>>())
         };
@@ -218,7 +219,9 @@ pub fn run(arguments: &[String]) -> Result<()> {
 /// Runs `cargo xtask shared-tests`: the tests that read the folder `shared`. Without that folder they are skipped.
 pub fn shared_tests() -> Result<()> {
     const MINUTES: u32 = 3;
-    let (tools, shared, started) = (Tools::new(), workspace::shared(), Instant::now());
+    let tools = Tools::new();
+    let shared = workspace::shared();
+    let started = Instant::now();
     let mut session = Session::new(&tools, "shared", Kind::Mainstem, None);
     let obstacle = (!shared.is_dir()).then(|| format!("there is no folder {}", shared.display()));
     let timeout = 5 * Duration::from_secs(60) * MINUTES;
@@ -260,7 +263,8 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
             second_tries,
             ..
         } = session;
-        let (failed, minutes) = (session.failed.len(), elapsed.as_secs_f64() / 60.0);
+        let failed = session.failed.len();
+        let minutes = elapsed.as_secs_f64() / 60.0;
         let note = if minutes > f64::from(*allowed_minutes) {
             "  too long"
         } else {
@@ -270,7 +274,10 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
             "{suite:<12} {passed:>6} {failed:>6} {skipped:>7} {second_tries:>12} {minutes:>8.1} {allowed_minutes:>8}{note}"
         );
     }
-    let (mut passed, mut failed, mut skipped, mut ignored) = (0, 0, 0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
+    let mut skipped = 0;
+    let mut ignored = 0;
     for SuiteResult { session, .. } in results {
         session
             .failed

@@ -175,7 +175,8 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
         Scenario::Tail | Scenario::Silence => {}
     }
     shared.seen().working = work.len();
-    let (mut first, shared) = (client(), shared.clone());
+    let mut first = client();
+    let shared = shared.clone();
     tokio::spawn(async move {
         topics::create_main(&mut first).await;
         for client in work {

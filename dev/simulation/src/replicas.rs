@@ -146,7 +146,8 @@ fn compare<'a>(
             let from = |batches: &[RecordBatch]| {
                 batches.iter().filter(counts).cloned().collect::<Vec<_>>()
             };
-            let (ours, theirs) = (from(ours), from(theirs));
+            let ours = from(ours);
+            let theirs = from(theirs);
             if ours != theirs {
                 let same = ours.iter().zip(&theirs).take_while(|(a, b)| a == b).count();
                 let [ours, theirs] = [ours, theirs].map(|batches| describe(batches.get(same)));

@@ -256,7 +256,8 @@ fn missing(seen: &Observations) -> String {
     for topic in first {
         let name = topic.name.as_deref().unwrap_or_default();
         for partition in &topic.partitions {
-            let (leader, in_sync) = (partition.leader_id, partition.isr_nodes.len());
+            let leader = partition.leader_id;
+            let in_sync = partition.isr_nodes.len();
             if leader < 0 || in_sync < BROKERS.len() {
                 let number = partition.partition_index;
                 return format!(

@@ -26,11 +26,9 @@ pub(crate) fn run(seeds: Range<u64>, jobs: usize, variant: Variant) -> bool {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let jobs = if jobs == 0 { cores } else { jobs };
     let started = Instant::now();
-    let (count, next, failed) = (
-        seeds.end.saturating_sub(seeds.start),
-        Mutex::new(seeds),
-        Mutex::new(Vec::new()),
-    );
+    let count = seeds.end.saturating_sub(seeds.start);
+    let next = Mutex::new(seeds);
+    let failed = Mutex::new(Vec::new());
     let take = || {
         next.lock()
             .expect("nothing panics while it holds this lock")

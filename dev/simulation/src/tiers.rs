@@ -67,7 +67,8 @@ fn identify(machine: &Machine, segment: &Path) -> Option<(TopicId, i32, Offset)>
 }
 
 async fn read(archive: &Archive, manifest: &Manifest, end: Offset) -> Result<Vec<u8>, tier::Error> {
-    let (mut walk, mut batches) = (Walk::new(&manifest.entries, manifest.start), Vec::new());
+    let mut walk = Walk::new(&manifest.entries, manifest.start);
+    let mut batches = Vec::new();
     while let Some(entry) = archive.next_object(&mut walk).await? {
         let read = Read {
             from: entry.start,

@@ -199,7 +199,8 @@ impl Shared {
 
 async fn listen(shared: Arc<Shared>, listener: TcpListener, broker: (String, u16)) {
     while let Ok((client, _)) = listener.accept().await {
-        let (shared, broker) = (shared.clone(), broker.clone());
+        let shared = shared.clone();
+        let broker = broker.clone();
         // However it ends, the client sees a closed connection.
         tokio::spawn(async move { carry(&shared, client, broker).await });
     }

@@ -315,7 +315,8 @@ fn with_cluster_options_last(words: Vec<OsString>) -> Vec<OsString> {
         first += count;
     }
     let tree = command();
-    let (mut level, mut end) = (&tree, first);
+    let mut level = &tree;
+    let mut end = first;
     while let Some(below) = words.get(end).and_then(|word| level.find_subcommand(word)) {
         (level, end) = (below, end + 1);
     }

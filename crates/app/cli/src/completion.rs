@@ -56,10 +56,8 @@ pub(crate) fn subjects(typed: &OsStr) -> Vec<CompletionCandidate> {
         .windows(2)
         .find(|pair| is_option(&pair[0]))
         .map(|pair| pair[1].as_str());
-    let (url, cluster) = (
-        inline.map(|(_, url)| url).or(separate).map(str::to_owned),
-        named_in(&words),
-    );
+    let url = inline.map(|(_, url)| url).or(separate).map(str::to_owned);
+    let cluster = named_in(&words);
     let (sender, receiver) = std::sync::mpsc::channel();
     // The calls block, so the thread is left behind after the timeout.
     let _ = std::thread::Builder::new().spawn(move || {

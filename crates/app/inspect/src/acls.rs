@@ -223,10 +223,8 @@ impl Rules {
 
     /// Like [`Self::explain`], for a user whose token or certificate names these groups.
     pub fn explain_in_groups(&self, action: Action<'_>, groups: &[&str]) -> Option<Explanation> {
-        let (operation, resource_type) = (
-            operation_of(action.operation)?,
-            resource_type_of(action.resource_type)?,
-        );
+        let operation = operation_of(action.operation)?;
+        let resource_type = resource_type_of(action.resource_type)?;
         let mut caveats = self.caveats.clone();
         let Some(acls) = &self.acls else {
             let reason = format!("the cluster has no {AUTHORIZER}, so it allows everything");
@@ -253,7 +251,8 @@ impl Rules {
             if self.ignores_groups { &[] } else { groups },
         )
         .groups;
-        let (member, kept) = (subject.in_groups(&of_login), self.index.groups_of(subject));
+        let member = subject.in_groups(&of_login);
+        let kept = self.index.groups_of(subject);
         let verdict = self.authorizer.authorize_member(
             &self.index,
             member,
@@ -425,10 +424,8 @@ mod tests {
                 0,
             ),
         ] {
-            let (address, operation) = (
-                address.map(|text: &str| text.parse().unwrap()),
-                operation.parse().unwrap(),
-            );
+            let address = address.map(|text: &str| text.parse().unwrap());
+            let operation = operation.parse().unwrap();
             let action = Action {
                 principal,
                 address,

@@ -138,7 +138,8 @@ impl Search {
                 on_out_of_range: OnOutOfRange::Earliest,
                 ..consumer::Config::default()
             };
-            let (mut consumer, mut scan) = (Consumer::new(cluster, config), Scan::new(self));
+            let mut consumer = Consumer::new(cluster, config);
+            let mut scan = Scan::new(self);
             // Each server that ran at the start of the period has an entry shortly before it.
             let start = self.since_ms.map_or(Start::Earliest, |ms| {
                 Start::Timestamp(ms.saturating_sub(SILENCE_MS).max(0))
@@ -223,7 +224,8 @@ impl<'a> Scan<'a> {
     }
 
     fn finish(self, now_ms: i64) -> Report {
-        let (mut entries, mut gaps) = (Vec::from(self.entries), self.runs.into_gaps(now_ms));
+        let mut entries = Vec::from(self.entries);
+        let mut gaps = self.runs.into_gaps(now_ms);
         entries.cold_sort_by(|left, right| left.time_ms().cmp(&right.time_ms()));
         gaps.retain(|gap| self.search.overlaps(gap.from_ms, gap.to_ms));
         gaps.cold_sort_by(|left, right| left.from_ms.cmp(&right.from_ms));

@@ -130,8 +130,9 @@ impl Counter {
         groups: &[BTreeMap<TopicPartition, Position>],
         ends: &BTreeMap<TopicPartition, i64>,
     ) -> Vec<BTreeMap<TopicPartition, Count>> {
-        let (mut lags, mut ranges, mut owners) =
-            (vec![BTreeMap::new(); groups.len()], Vec::new(), Vec::new());
+        let mut lags = vec![BTreeMap::new(); groups.len()];
+        let mut ranges = Vec::new();
+        let mut owners = Vec::new();
         for (group, positions) in groups.iter().enumerate() {
             for (at, position) in positions {
                 let Some(records) = position.lag(ends.get(at).copied()) else {
@@ -218,7 +219,8 @@ impl Counter {
         self.dense
             .retain(|_, (found, _)| now < *found + DENSE_LIFETIME);
         for (at, range) in ranges.iter().filter(|(_, range)| !range.is_empty()) {
-            let (topic_id, key) = (topic_id(at), (at.clone(), range.start, range.end));
+            let topic_id = topic_id(at);
+            let key = (at.clone(), range.start, range.end);
             let is_dense = self
                 .dense
                 .get(at)
@@ -411,7 +413,8 @@ impl Tally {
     }
 
     fn count(&self) -> Count {
-        let (read, unread) = (self.records + self.markers, self.range.end - self.next);
+        let read = self.records + self.markers;
+        let unread = self.range.end - self.next;
         // An open transaction has no marker yet. A range without a record so far says nothing about its rest.
         let rest = if self.next >= self.stable || self.records == 0 {
             unread
@@ -431,7 +434,8 @@ mod tests {
 
     #[test]
     fn the_traffic_of_a_dense_partition_is_not_read() {
-        let (at, start) = (TopicPartition::new("t", 0), Instant::now());
+        let at = TopicPartition::new("t", 0);
+        let start = Instant::now();
         for (records, next_range, seconds, is_read) in [
             (100, 100..200, 5, false),
             (100, 100..101, 5, true),
@@ -484,7 +488,8 @@ mod tests {
 
     #[test]
     fn a_dense_range_hides_no_gaps_elsewhere() {
-        let (at, now) = (TopicPartition::new("t", 0), Instant::now());
+        let at = TopicPartition::new("t", 0);
+        let now = Instant::now();
         let read = |range: Range<i64>, records| Tally {
             next: range.end,
             records,

@@ -288,7 +288,8 @@ impl Replay {
             let Some((first, last)) = batch.first().zip(batch.last()) else {
                 return Ok(());
             };
-            let (first, last) = (first.offset, last.offset);
+            let first = first.offset;
+            let last = last.offset;
             if start.take().is_some_and(|start| first < start) {
                 // The committed offset is beyond the end, so it belongs to another log.
                 progress = Progress::default();

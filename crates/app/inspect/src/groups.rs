@@ -24,7 +24,8 @@ pub struct Group {
 
 /// Describes a group of any kind. The error for a group that does not exist is GROUP_ID_NOT_FOUND.
 pub async fn describe(admin: &Admin, group_id: &str) -> Result<Group, Error> {
-    let (ids, options) = ([group_id.to_owned()], DescribeGroupsOptions::default());
+    let ids = [group_id.to_owned()];
+    let options = DescribeGroupsOptions::default();
     // Brokers before Kafka 4.0 describe a missing group as `Dead`.
     let exists = |group: &GroupDescription| group.state != GroupState::Dead;
     if let Some(description) = found(admin.describe_group(group_id).await)?.filter(exists) {
@@ -212,7 +213,8 @@ pub async fn positions_of_all(
     admin: &Admin,
     groups: Vec<GroupListing>,
 ) -> Vec<(GroupListing, Result<Positions, Error>)> {
-    let (mut sharing, mut committing) = (Vec::new(), Vec::new());
+    let mut sharing = Vec::new();
+    let mut committing = Vec::new();
     for group in &groups {
         let requested = if group.group_type == Some(GroupType::Share) {
             &mut sharing

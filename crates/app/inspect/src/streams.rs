@@ -335,7 +335,8 @@ impl Reset {
         application: &Application,
         options: &ResetOptions,
     ) -> Result<Self, Error> {
-        let (id, members) = (application.id.clone(), application.members.len());
+        let id = application.id.clone();
+        let members = application.members.len();
         if members > 0 && !options.force {
             return Err(Error::Running {
                 application: id,

@@ -45,7 +45,8 @@ async fn read_ages(
     if consumer.assign(&starts, End::Latest).await.is_err() {
         return;
     }
-    let (mut waiting, mut failures) = (offsets.clone(), 0);
+    let mut waiting = offsets.clone();
+    let mut failures = 0;
     while !waiting.is_empty() && !consumer.is_finished() && failures < offsets.len() {
         match consumer.poll(Duration::from_secs(1)).await {
             Ok(Some(batch)) => {

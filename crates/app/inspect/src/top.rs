@@ -113,7 +113,9 @@ impl Sampler {
             .into_iter()
             .filter_map(|(at, end)| Some((at, end.ok()?.offset?)))
             .collect_map();
-        let (mut groups, mut ranges, mut readers) = (Vec::new(), Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut ranges = Vec::new();
+        let mut readers = Vec::new();
         for (listed, positions) in committed {
             let mut total = None;
             for (at, position) in positions {
@@ -358,10 +360,8 @@ mod tests {
             state: None,
             lag,
         };
-        let (topics, groups) = (
-            ends.iter().map(topic).collect(),
-            lags.iter().map(group).collect(),
-        );
+        let topics = ends.iter().map(topic).collect();
+        let groups = lags.iter().map(group).collect();
         Sample {
             at,
             cluster_id: String::new(),
@@ -373,7 +373,8 @@ mod tests {
 
     #[test]
     fn rates_come_from_the_last_two_samples() {
-        let (start, mut monitor) = (Instant::now(), Monitor::default());
+        let start = Instant::now();
+        let mut monitor = Monitor::default();
         assert!(monitor.topics(Order::Name).is_empty());
         monitor.update(sample(
             start,

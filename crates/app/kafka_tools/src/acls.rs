@@ -219,7 +219,8 @@ fn resources(args: &Arguments) -> Result<BTreeSet<ResourcePattern>, Stop> {
         }));
     }
     if pattern_type == PatternType::Literal && args.count(&["cluster", "idempotent"]) > 0 {
-        let (resource_type, name) = (AclResourceType::Cluster, CLUSTER_NAME.to_owned());
+        let resource_type = AclResourceType::Cluster;
+        let name = CLUSTER_NAME.to_owned();
         resources.insert(ResourcePattern {
             resource_type,
             name,
@@ -436,7 +437,8 @@ fn is_confirmed(question: &str) -> Result<bool, Stop> {
 }
 
 async fn list(args: &Arguments) -> Outcome {
-    let (resources, principals) = (resources(args)?, principals(args, "principal")?);
+    let resources = resources(args)?;
+    let principals = principals(args, "principal")?;
     let admin = client::admin(args).await?;
     let mut filters: Vec<_> = resources.iter().map(filter_of).collect();
     if filters.is_empty() {

@@ -132,7 +132,8 @@ pub(super) async fn producer(mut pairs: Pairs, id: &str) -> Result<Producer, Sto
     pairs
         .entry("client.id".to_owned())
         .or_insert_with(|| id.to_owned());
-    let (mut config, mut own) = (default_config(id), producer::Config::default());
+    let mut config = default_config(id);
+    let mut own = producer::Config::default();
     apply(pairs, |properties| {
         properties.apply_to_producer(&mut config, &mut own)
     })?;

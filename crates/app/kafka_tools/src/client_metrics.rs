@@ -47,7 +47,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     let args = OPTIONS.parse(words)?;
     check(&args)?;
     super::block_on(async {
-        let (admin, out) = (client::admin(&args).await?, &mut ForPeople::stdout());
+        let admin = client::admin(&args).await?;
+        let out = &mut ForPeople::stdout();
         match act(out, &args, &admin).await {
             Err(Stop::Failed(message)) => {
                 writeln!(

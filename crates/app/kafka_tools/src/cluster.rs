@@ -195,7 +195,8 @@ fn print(out: &mut impl Write, nodes: &[ClusterNode], is_controllers: bool) -> i
         } else {
             "broker"
         };
-        let (id, port) = (node.id.to_string(), node.address.port.to_string());
+        let id = node.id.to_string();
+        let port = node.address.port.to_string();
         row(
             &id,
             &node.address.host,

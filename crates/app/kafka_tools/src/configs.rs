@@ -404,16 +404,15 @@ async fn act(args: &Arguments, entities: &Entities) -> Outcome {
         (false, false) => describe_resources(args, &admin, entities).await,
         (false, true) => describe_quotas(&admin, entities).await,
         (true, is_quota) => {
-            let (added, deleted) = (added(args)?, deleted(args));
+            let added = added(args)?;
+            let deleted = deleted(args);
             if is_quota {
                 alter_quotas(&admin, entities, added, deleted).await?;
             } else {
                 alter_resource(&admin, entities, added, deleted).await?;
             }
-            let (kind, name) = (
-                entities.kind(),
-                entities.names.first().map_or("", String::as_str),
-            );
+            let kind = entities.kind();
+            let name = entities.names.first().map_or("", String::as_str);
             let line = match name {
                 "" => format!("Completed updating default config for {kind} in the cluster."),
                 name => format!("Completed updating config for {} {name}.", singular(kind)),

@@ -161,7 +161,8 @@ impl Plan {
 
     /// Returns a consumer with its subscription or assignment.
     async fn consumer(&mut self) -> Result<Consumer, Stop> {
-        let (mut config, mut own) = (client::default_config("mainstem-tools"), Config::default());
+        let mut config = client::default_config("mainstem-tools");
+        let mut own = Config::default();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)
@@ -203,7 +204,8 @@ impl Plan {
         count: &mut u64,
     ) -> Result<bool, Stop> {
         let mut text = Vec::new();
-        let (mut unread, mut next_offset) = (None, None);
+        let mut unread = None;
+        let mut next_offset = None;
         let mut failed = Ok(());
         for record in batch.records() {
             // As in Kafka, a record that cannot be formatted counts as read, and those behind it do not.

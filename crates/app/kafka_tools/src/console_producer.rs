@@ -269,7 +269,8 @@ impl LineSender<'_> {
         };
         let broken =
             |error: io::Error| Stop::Failed(format!("cannot read standard input: {error}"));
-        let (mut input, mut used) = (Input::new(Arc::new(stdin_file().map_err(broken)?)), 0);
+        let mut input = Input::new(Arc::new(stdin_file().map_err(broken)?));
+        let mut used = 0;
         prompt()?;
         loop {
             tokio::select! {
@@ -305,7 +306,8 @@ impl LineSender<'_> {
             headers: &parsed.headers,
             ..Record::default()
         };
-        let (key, value) = (parsed.key.map(<[u8]>::len), parsed.value.map(<[u8]>::len));
+        let key = parsed.key.map(<[u8]>::len);
+        let value = parsed.value.map(<[u8]>::len);
         match self.producer.send(record).await {
             Ok(delivery) if self.sync => {
                 delivery
@@ -338,7 +340,8 @@ fn print_failure(topic: &str, key: Option<usize>, value: Option<usize>, error: &
     let size = |length: Option<usize>| {
         length.map_or_else(|| "null".to_owned(), |length| format!("{length} bytes"))
     };
-    let (key, value) = (size(key), size(value));
+    let key = size(key);
+    let value = size(value);
     complain!(
         "ERROR Error when sending message to topic {topic} with key: {key}, value: {value} with error: {}",
         errors::exception(error)

@@ -145,7 +145,8 @@ impl Plan {
     }
 
     async fn run(mut self) -> Outcome {
-        let (mut config, mut own) = (client::default_config(DEFAULT_ID), Config::default());
+        let mut config = client::default_config(DEFAULT_ID);
+        let mut own = Config::default();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_share_consumer(&mut config, &mut own)
@@ -196,11 +197,14 @@ impl Plan {
         batch: &AcquiredBatch,
         count: &mut u64,
     ) -> Result<bool, Stop> {
-        let (mut text, mut acknowledgements, mut end) = (Vec::new(), Vec::new(), Ok(true));
+        let mut text = Vec::new();
+        let mut acknowledgements = Vec::new();
+        let mut end = Ok(true);
         let wanted = usize::try_from(self.max_messages - *count).unwrap_or(usize::MAX);
         for shared in batch.records().take(wanted) {
             *count += 1;
-            let (partition, offset) = (batch.at.partition, shared.record.offset.0);
+            let partition = batch.at.partition;
+            let offset = shared.record.offset.0;
             let kind = batch
                 .timestamp_type(offset)
                 .unwrap_or(TimestampType::CreateTime);

@@ -172,7 +172,8 @@ async fn list(args: &Arguments, admin: &Admin) -> Outcome {
         ..GroupFilter::default()
     };
     let groups = consuming(admin, filter).await?;
-    let (with_type, with_state) = (args.has("type"), args.has("state"));
+    let with_type = args.has("type");
+    let with_state = args.has("state");
     let out = &mut ForPeople::stdout();
     if !with_type && !with_state {
         for group in groups {

@@ -179,7 +179,8 @@ impl Plan {
     }
 
     async fn run(mut self) -> Outcome {
-        let (mut config, mut own) = (client::default_config("mainstem-tools"), Config::default());
+        let mut config = client::default_config("mainstem-tools");
+        let mut own = Config::default();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)
@@ -200,7 +201,8 @@ impl Plan {
             Topics::Matching(pattern) => consumer.subscribe_pattern(pattern)?,
         }
         let mut stats = Stats::new(started, self.interval_ms);
-        let (mut now, mut last_record_ms) = (started, started);
+        let mut now = started;
+        let mut last_record_ms = started;
         while stats.records() < self.records && now - last_record_ms <= self.timeout_ms {
             let batch = consumer.poll(POLL_TIMEOUT).await?;
             now = super::verifiable::now_ms();

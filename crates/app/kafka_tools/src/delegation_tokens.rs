@@ -54,7 +54,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     let args = OPTIONS.parse(words)?;
     check(&args)?;
     super::block_on(async {
-        let (admin, out) = (client::admin(&args).await?, &mut ForPeople::stdout());
+        let admin = client::admin(&args).await?;
+        let out = &mut ForPeople::stdout();
         if args.has("create") {
             create(out, &args, &admin).await
         } else if args.has("describe") {
@@ -72,11 +73,9 @@ fn check(args: &Arguments) -> Outcome {
         ));
     }
     args.require_all(&["bootstrap-server", "command-config"])?;
-    let (lifetime, renewal, expiry) = (
-        "max-life-time-period",
-        "renew-time-period",
-        "expiry-time-period",
-    );
+    let lifetime = "max-life-time-period";
+    let renewal = "renew-time-period";
+    let expiry = "expiry-time-period";
     let actions: [(&str, &[&str], &[&str]); 4] = [
         ("create", &[lifetime], &["hmac", renewal, expiry]),
         (
@@ -144,7 +143,8 @@ async fn change_expiry(out: &mut impl Write, args: &Arguments, admin: &Admin) ->
     } else {
         ("expire", "expiry-time-period")
     };
-    let (text, (ms, period)) = (args.require("hmac")?, period(args, option)?);
+    let text = args.require("hmac")?;
+    let (ms, period) = period(args, option)?;
     writeln!(
         out,
         "Calling {verb} token operation with hmac :{text} , {verb}-time-period :{ms}"

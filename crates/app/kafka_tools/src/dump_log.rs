@@ -275,7 +275,8 @@ fn dump(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Prob
             {
                 Some((offset, epoch)) => {
                     let number = |text: &str| text.trim_start_matches('0').parse().unwrap_or(0_i64);
-                    let (offset, epoch) = (number(offset), number(epoch));
+                    let offset = number(offset);
+                    let epoch = number(epoch);
                     writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
                 }
                 None => writeln!(out, "KRaft bootstrap snapshot")?,
@@ -322,7 +323,8 @@ impl Plan {
                 file.display()
             ))
         })?;
-        let (mut position, mut last) = (0, -1_i64);
+        let mut position = 0;
+        let mut last = -1_i64;
         while let Some(batch) = log.batch_at(position, end)? {
             match &batch {
                 Batch::Legacy(message) => legacy_line(out, position, message)?,
@@ -402,10 +404,8 @@ impl Plan {
                 )?;
             }
             if self.prints_contents {
-                let (key, value) = (
-                    record.key().map_err(Stop::Failed)?,
-                    record.value().map_err(Stop::Failed)?,
-                );
+                let key = record.key().map_err(Stop::Failed)?;
+                let value = record.value().map_err(Stop::Failed)?;
                 self.contents(out, record.offset, key, value)?;
             }
             writeln!(out)?;
@@ -496,7 +496,8 @@ fn time_index(
     }
     let mut before = -1;
     for (nth, entry) in files::time_index(file, &bytes).into_iter().enumerate() {
-        let (timestamp, offset) = (entry.timestamp, entry.offset);
+        let timestamp = entry.timestamp;
+        let offset = entry.offset;
         if offset == base_offset && nth > 0 {
             break;
         }
@@ -582,10 +583,8 @@ fn sanity_check(out: &mut impl Write, file: &Path, bytes: &[u8], entry: usize) -
             .and_then(|e| e.first_chunk())
             .map(|b| i64::from_be_bytes(*b))
     };
-    let (first, last) = (
-        timestamp(bytes.chunks(entry).next()),
-        timestamp(bytes.rchunks(entry).next()),
-    );
+    let first = timestamp(bytes.chunks(entry).next());
+    let last = timestamp(bytes.rchunks(entry).next());
     if entry == TIME_ENTRY && last < first {
         return Err(Stop::Failed(format!(
             "Index file {name} is corrupt: its last timestamp {} is less than its first {}",

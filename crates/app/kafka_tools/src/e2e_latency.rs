@@ -169,10 +169,8 @@ impl Plan {
             "bootstrap.servers".to_owned(),
             args.require("bootstrap-server")?.to_owned(),
         );
-        let (mut config, mut producer) = (
-            client::default_config("mainstem-tools"),
-            producer::Config::default(),
-        );
+        let mut config = client::default_config("mainstem-tools");
+        let mut producer = producer::Config::default();
         let mut consumer = consumer::Config::default();
         client::apply(properties.clone(), |properties| {
             properties.apply_to_consumer(&mut config, &mut consumer)
@@ -211,7 +209,8 @@ impl Plan {
         let mut latencies = Vec::new();
         let mut generator = PayloadGenerator::default();
         for number in 0..self.records {
-            let (key, value) = (generator.take(self.key), generator.take(self.value));
+            let key = generator.take(self.key);
+            let value = generator.take(self.value);
             let header = |_| {
                 (
                     generator.take(self.header_key),
@@ -334,7 +333,9 @@ fn report(out: &mut impl Write, mut latencies: Vec<Duration>) -> Outcome {
     )?;
     latencies.sort_unstable();
     let at = |part: f64| latencies[(latencies.len() as f64 * part) as usize].as_millis();
-    let (p50, p99, p999) = (at(0.5), at(0.99), at(0.999));
+    let p50 = at(0.5);
+    let p99 = at(0.99);
+    let p999 = at(0.999);
     Ok(writeln!(
         out,
         "Percentiles: 50th = {p50}, 99th = {p99}, 99.9th = {p999}"

@@ -343,7 +343,8 @@ pub(super) fn first_levels<'a>(
         )));
     }
     for feature in FEATURES {
-        let (name, level) = (feature.name, levels[feature.name]);
+        let name = feature.name;
+        let level = levels[feature.name];
         if let Some(needed) = feature.needs(level)?.filter(|needed| release < *needed) {
             return Err(Stop::Failed(format!(
                 "{name} could not be set to {level} because it depends on {METADATA_VERSION} level {needed}"
@@ -420,7 +421,9 @@ async fn describe(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outc
             _ => level.to_string(),
         };
         let level = features.finalized.get(name).copied().unwrap_or(0);
-        let (min, max, level) = (shown(range.min), shown(range.max), shown(level));
+        let min = shown(range.min);
+        let max = shown(range.max);
+        let level = shown(level);
         writeln!(
             out,
             "Feature: {name:40}  SupportedMinVersion: {min:15}  SupportedMaxVersion: {max:15}  FinalizedVersionLevel: \

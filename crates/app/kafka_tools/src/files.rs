@@ -104,10 +104,8 @@ fn int<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 pub fn offset_index(path: &Path, bytes: &[u8]) -> Vec<OffsetEntry> {
     let base = base_offset(path);
     let entries = bytes.chunks_exact(8).enumerate().map(|(index, entry)| {
-        let (relative, position) = (
-            u32::from_be_bytes(int(entry, 0)),
-            u32::from_be_bytes(int(entry, 4)),
-        );
+        let relative = u32::from_be_bytes(int(entry, 0));
+        let position = u32::from_be_bytes(int(entry, 4));
         (index, relative, position)
     });
     entries
@@ -167,10 +165,8 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
         let reason = format!("Snapshot contained an unknown file version {version}");
         return Err(format!("Snapshot failed schema validation: {reason}"));
     }
-    let (stored, computed) = (
-        u32::from_be_bytes(int(bytes, 2)),
-        crc_fast::checksum(Crc32Iscsi, &bytes[COUNT_AT..]),
-    );
+    let stored = u32::from_be_bytes(int(bytes, 2));
+    let computed = crc_fast::checksum(Crc32Iscsi, &bytes[COUNT_AT..]);
     if u64::from(stored) != computed {
         return Err(format!(
             "Snapshot is corrupt (CRC is no longer valid). Stored crc: {stored}. Computed crc: {computed}"

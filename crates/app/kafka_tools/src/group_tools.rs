@@ -155,7 +155,8 @@ pub(crate) async fn delete(
     admin: &Admin,
     groups: &[String],
 ) -> (Vec<String>, Vec<(String, String)>) {
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for (group, result) in admin.delete_groups(groups).await {
         match result {
             Ok(()) => deleted.push(group),

@@ -67,7 +67,9 @@ pub(super) fn run(words: &[String]) -> Outcome {
             Some(partitions) => admin.elect_leaders(election, partitions).await,
             None => admin.elect_all_leaders(election).await?,
         };
-        let (mut elected, mut needless, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut elected = Vec::new();
+        let mut needless = Vec::new();
+        let mut failed = Vec::new();
         for (at, answer) in answers {
             let name = format!("{}-{}", at.topic, at.partition);
             match answer {
@@ -170,7 +172,8 @@ fn read(text: &str) -> Result<Vec<TopicPartition>, Stop> {
     let list = json.get("partitions").and_then(Value::as_array);
     let list =
         list.ok_or_else(|| Stop::failed("Replica election data is missing \"partitions\" field"))?;
-    let (mut partitions, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    let mut partitions = BTreeSet::new();
+    let mut twice = BTreeSet::new();
     for entry in list {
         let read = || {
             let partition = i32::try_from(entry.get("partition")?.as_i64()?).ok()?;

@@ -254,12 +254,11 @@ pub(super) fn table(options: &[Opt]) -> String {
             Arity::Maybe(called) => format!("--{} [{called}]", option.name),
             Arity::Many(called) => format!("--{} <{called}>...", option.name),
         };
-        let (mut left, mut right) = (
-            wrap(&left, NAME_WIDTH).into_iter(),
-            wrap(option.about, DESCRIPTION_WIDTH).into_iter(),
-        );
+        let mut left = wrap(&left, NAME_WIDTH).into_iter();
+        let mut right = wrap(option.about, DESCRIPTION_WIDTH).into_iter();
         loop {
-            let (first, second) = (left.next(), right.next());
+            let first = left.next();
+            let second = right.next();
             if first.is_none() && second.is_none() {
                 break;
             }

@@ -360,7 +360,8 @@ impl Progress {
                 self.steady = Some(Stats::new(self.at(sent_at), rest, plan.interval_ms, true));
                 self.stats.silence();
             }
-            let (payload, key) = (plan.payloads.next(number), plan.keys.next(number));
+            let payload = plan.payloads.next(number);
+            let key = plan.keys.next(number);
             let bytes = payload.len() as u64;
             let record = Record {
                 topic: &plan.topic,

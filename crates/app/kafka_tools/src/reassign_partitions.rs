@@ -157,8 +157,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
             }
             "execute" => {
                 let text = read("reassignment-json-file")?;
-                let (target, directories) =
-                    (files::whole_assignment(&text)?, files::directories(&text)?);
+                let target = files::whole_assignment(&text)?;
+                let directories = files::directories(&text)?;
                 execute(
                     &client::admin(&args).await?,
                     out,
@@ -170,10 +170,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
             }
             "verify" | "cancel" => {
                 let text = read("reassignment-json-file")?;
-                let (target, directories) = (
-                    files::assignment(&text)?.into_iter().collect_map(),
-                    files::directories(&text)?,
-                );
+                let target = files::assignment(&text)?.into_iter().collect_map();
+                let directories = files::directories(&text)?;
                 let admin = client::admin(&args).await?;
                 let has_ended = if action == "verify" {
                     let is_moving = verify(&admin, out, &target).await?;
@@ -414,8 +412,8 @@ async fn execute(
     )?;
     // A negative rate means none.
     let rate = |option| Ok::<_, Stop>(args.number::<i64>(option)?.filter(|rate| *rate > 0));
-    let (between_brokers, between_directories) =
-        (rate("throttle")?, rate("replica-alter-log-dirs-throttle")?);
+    let between_brokers = rate("throttle")?;
+    let between_directories = rate("replica-alter-log-dirs-throttle")?;
     if between_brokers.or(between_directories).is_some() {
         writeln!(
             out,
@@ -542,7 +540,8 @@ async fn cancel(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Out
         )
         .await;
         if !failed.is_empty() {
-            let (plural, failed) = (plural(failed.len()), failed.join("\n"));
+            let plural = plural(failed.len());
+            let failed = failed.join("\n");
             return Err(Stop::Failed(format!(
                 "Error cancelling partition reassignment{plural} for:\n{failed}"
             )));
@@ -668,7 +667,8 @@ mod tests {
     #[test]
     fn states_are_told_as_kafka_tells_them() {
         let at = TopicPartition::new("foo", 1);
-        let (existing, wanted) = (nodes(&[1, 2]), nodes(&[1, 3]));
+        let existing = nodes(&[1, 2]);
+        let wanted = nodes(&[1, 3]);
         for (found, expected) in [
             (
                 status(&at, &wanted, true, None),

@@ -150,7 +150,8 @@ async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
         true => states.keys().map(String::as_str).collect_set(),
         false => args.all("group").collect_set(),
     };
-    let (mut empty, mut failed) = (Vec::new(), BTreeMap::new());
+    let mut empty = Vec::new();
+    let mut failed = BTreeMap::new();
     for group in named {
         let reason = match states.get(group) {
             None => {

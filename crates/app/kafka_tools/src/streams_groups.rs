@@ -118,7 +118,8 @@ fn check(args: &Arguments) -> Outcome {
 /// Returns the first of Kafka's messages about options that do not go together.
 fn mistake(args: &Arguments) -> Option<String> {
     let has_topics = args.count(&["input-topic", "all-input-topics"]) > 0;
-    let (resets, executes) = (args.has("reset-offsets"), args.has("execute"));
+    let resets = args.has("reset-offsets");
+    let executes = args.has("execute");
     let needs_groups = ["describe", "delete", "reset-offsets"]
         .into_iter()
         .find(|action| args.has(action));

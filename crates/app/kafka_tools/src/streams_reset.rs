@@ -116,10 +116,8 @@ async fn reset(args: &Arguments, target: Target) -> Outcome {
     let application = Application::describe(&admin, id).await?;
     let topics = admin.list_topics().await?;
     let exists = |name: &String| topics.iter().any(|topic| *topic.name == **name);
-    let (inputs, intermediates) = (
-        list(args, "input-topics"),
-        list(args, "intermediate-topics"),
-    );
+    let inputs = list(args, "input-topics");
+    let intermediates = list(args, "intermediate-topics");
     let existing = |names: &[String]| -> Vec<String> {
         names.iter().filter(|name| exists(name)).cloned().collect()
     };
@@ -251,7 +249,8 @@ impl Goal {
             topic, partition, ..
         } = offset;
         let at = TopicPartition::new(topic.as_str(), *partition);
-        let (start, end) = (*self.starts.get(&at)?, *self.ends.get(&at)?);
+        let start = *self.starts.get(&at)?;
+        let end = *self.ends.get(&at)?;
         match &self.target {
             Target::Each(offsets) => {
                 let wanted = *offsets.get(&at)?;

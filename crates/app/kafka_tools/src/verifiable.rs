@@ -29,7 +29,8 @@ pub(super) fn print_event(name: &str, fields: Value) -> io::Result<()> {
 
 /// Waits for a signal that ends the process, and returns the matching exit code.
 pub(super) async fn wait_for_signal() -> io::Result<u8> {
-    let (mut interrupt, mut terminate) = (Signal::Interrupt.listen()?, Signal::Terminate.listen()?);
+    let mut interrupt = Signal::Interrupt.listen()?;
+    let mut terminate = Signal::Terminate.listen()?;
     Ok(tokio::select! {
         _ = interrupt.recv() => 130,
         _ = terminate.recv() => 143,

@@ -129,7 +129,8 @@ impl Plan {
     }
 
     async fn run(mut self) -> Outcome {
-        let (mut config, mut own) = (client::default_config("mainstem-tools"), Config::default());
+        let mut config = client::default_config("mainstem-tools");
+        let mut own = Config::default();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)

@@ -137,7 +137,8 @@ pub fn start(settings: &Settings, listener: Listener) -> Result<Handle, Error> {
         let started = Connect::start_without_notices(catalogue(), &settings.properties);
         started.map_err(|error| Error::ConnectStart(Box::new(error)))?
     };
-    let (address, api) = (listener.address(), worker.clone());
+    let address = listener.address();
+    let api = worker.clone();
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(async move {
             let failed = |source| Error::Serve { role: NAME, source };

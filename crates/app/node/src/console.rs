@@ -111,10 +111,8 @@ pub struct Handle {
 
 /// Starts a console in the background. It is ready at once, and does nothing until a browser connects.
 pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
-    let (address, threads) = (
-        listener.address(),
-        Threads::start(NAME, "console", Some(THREADS))?,
-    );
+    let address = listener.address();
+    let threads = Threads::start(NAME, "console", Some(THREADS))?;
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(async {
             run(settings.server, listener, shutdown)

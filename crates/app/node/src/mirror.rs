@@ -127,7 +127,8 @@ impl Handle {
     }
 
     async fn put(&self, settings: &Properties) -> Result<(), Error> {
-        let (name, deadline) = (&settings["name"], Instant::now() + TAKEOVER_TIMEOUT);
+        let name = &settings["name"];
+        let deadline = Instant::now() + TAKEOVER_TIMEOUT;
         loop {
             match self.worker.put(name, settings.clone()).await {
                 Ok(_) => return Ok(()),

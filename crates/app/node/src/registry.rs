@@ -86,7 +86,8 @@ pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
         "registry",
         settings.is_embedded.then_some(EMBEDDED_THREADS),
     )?;
-    let (address, (ready, is_ready)) = (listener.address(), watch::channel(settings.is_embedded));
+    let address = listener.address();
+    let (ready, is_ready) = watch::channel(settings.is_embedded);
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(run(settings, listener, ready, shutdown))
     });

@@ -213,7 +213,8 @@ pub fn start(mut settings: Settings, listener: Listener, mode: Mode) -> Result<H
     storage::raise_open_file_limit();
     let is_on_demand = mode == Mode::OnDemand;
     let threads = Threads::start(NAME, "sql", is_on_demand.then_some(ON_DEMAND_THREADS))?;
-    let (address, (ready, is_ready)) = (listener.address(), watch::channel(is_on_demand));
+    let address = listener.address();
+    let (ready, is_ready) = watch::channel(is_on_demand);
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(run(settings, listener, mode, ready, shutdown))
     });

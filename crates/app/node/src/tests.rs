@@ -58,7 +58,8 @@ impl Role for FakeRole {
 
 #[tokio::test]
 async fn a_failed_role_is_removed_and_the_others_stop_in_reverse_order() {
-    let (mut node, (stops, stopped)) = (Node::default(), mpsc::channel());
+    let mut node = Node::default();
+    let (stops, stopped) = mpsc::channel();
     for (name, is_broken) in [("first", false), ("broken", true), ("last", false)] {
         node.add(FakeRole {
             name,
@@ -97,7 +98,8 @@ async fn start_all(node: &mut Node, log_dir: &tempfile::TempDir) -> [SocketAddr;
 
 #[tokio::test]
 async fn sql_starts_with_its_first_client() {
-    let (mut node, log_dir) = (Node::default(), tempfile::tempdir().unwrap());
+    let mut node = Node::default();
+    let log_dir = tempfile::tempdir().unwrap();
     let [kafka, _, sql] = start_all(&mut node, &log_dir).await;
     let cluster = Cluster::connect(client::Config::new(vec![
         kafka.to_string().parse().unwrap(),
@@ -128,7 +130,8 @@ async fn sql_starts_with_its_first_client() {
 
 #[tokio::test]
 async fn a_stop_closes_the_ports_of_roles_that_no_client_used() {
-    let (mut node, log_dir) = (Node::default(), tempfile::tempdir().unwrap());
+    let mut node = Node::default();
+    let log_dir = tempfile::tempdir().unwrap();
     let addresses = start_all(&mut node, &log_dir).await;
     node.stop().await.unwrap();
     for address in addresses {

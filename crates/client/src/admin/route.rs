@@ -587,7 +587,8 @@ impl Admin {
             batch: coordinators_in_one,
         };
         let (items, targets) = Items::new(Call::new(keys.to_vec(), |_| Target::Any).requested);
-        let (all, mut fanout) = ((0..targets.len()).collect(), Fanout::new(targets));
+        let all = (0..targets.len()).collect();
+        let mut fanout = Fanout::new(targets);
         let mut exchange = TypedExchange {
             items,
             request,

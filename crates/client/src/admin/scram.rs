@@ -147,7 +147,8 @@ impl Admin {
             |users, _| {
                 let mut request = AlterUserScramCredentialsRequest::default();
                 for change in changes.iter().filter(|change| users.contains(&change.user)) {
-                    let (name, mechanism) = (change.user.as_str().into(), change.mechanism.code());
+                    let name = change.user.as_str().into();
+                    let mechanism = change.mechanism.code();
                     match &change.password {
                         None => request
                             .deletions

@@ -129,7 +129,8 @@ async fn member<const N: usize>(
                     partitions: vec![partition],
                     ..Default::default()
                 };
-                let (brokers, topics) = (brokers.collect(), vec![topic]);
+                let brokers = brokers.collect();
+                let topics = vec![topic];
                 Some(requested.respond(&protocol::MetadataResponse {
                     brokers,
                     topics,

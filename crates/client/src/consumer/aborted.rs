@@ -82,7 +82,8 @@ mod tests {
         | Plain(base, producer)
         | Abort(base, producer)
         | Commit(base, producer)) = lies;
-        let (id, epoch) = (ProducerId(producer), ProducerEpoch(0));
+        let id = ProducerId(producer);
+        let epoch = ProducerEpoch(0);
         let bytes = match lies {
             Data(..) | Plain(..) => {
                 let builder = BatchBuilder::new(Compression::None).base_offset(Offset(base));

@@ -335,7 +335,8 @@ mod tests {
 
     #[test]
     fn what_the_group_has_is_not_known_until_the_last_commit_is_answered() {
-        let (now, order) = (Instant::now(), CommitSequence::default());
+        let now = Instant::now();
+        let order = CommitSequence::default();
         let has = |offset| order.has(&at(0), &committed(offset), now, None);
         order.learn(now, at(0), committed(50));
         assert!(has(50));

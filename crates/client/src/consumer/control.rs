@@ -89,7 +89,8 @@ impl Consumer {
         Box::pin(async move {
             self.check_assigned(partitions)?;
             let requested: Vec<_> = partitions.iter().map(|at| (at.clone(), start)).collect();
-            let (admin, isolation) = (Admin::new(&self.cluster()), self.config().isolation);
+            let admin = Admin::new(&self.cluster());
+            let isolation = self.config().isolation;
             let found = look_up(&admin, isolation, &requested, End::Never).await;
             for (at, found) in found {
                 self.seek(&at, found?.0)?;

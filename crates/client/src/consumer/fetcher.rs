@@ -227,7 +227,8 @@ impl Fetcher {
     pub(super) fn unplace(&mut self, at: &TopicPartition) {
         let number = self.take_number();
         if let Some(state) = self.partitions.get_mut(at) {
-            let (consumed, topic_id) = (state.consumed, state.topic_id);
+            let consumed = state.consumed;
+            let topic_id = state.topic_id;
             state.move_to(number, None);
             (state.consumed, state.topic_id) = (consumed, topic_id);
         }
@@ -466,7 +467,8 @@ impl Fetcher {
             if state.topic_id.is_some() && state.topic_id != named {
                 // First return what was fetched of the old topic.
                 if state.is_consumed() {
-                    let (number, offset) = (state.number, position.offset);
+                    let number = state.number;
+                    let offset = position.offset;
                     plan.lost.push(Event::Truncated {
                         at: at.clone(),
                         number,
@@ -486,7 +488,8 @@ impl Fetcher {
                 }
                 PositionCheck::Position { epoch } => {
                     state.under_way = Some(RequestKind::Position);
-                    let (number, offset) = (state.number, position.offset);
+                    let number = state.number;
+                    let offset = position.offset;
                     let request = EpochRequest {
                         at: at.clone(),
                         number,
@@ -785,8 +788,10 @@ impl Partition {
                 self.failures = 0;
                 self.fetched = Some(next);
                 self.served = served;
-                let (until, high_watermark) = (self.stop_at, response.ends.high_watermark);
-                let (aborted, records) = (response.aborted, response.records);
+                let until = self.stop_at;
+                let high_watermark = response.ends.high_watermark;
+                let aborted = response.aborted;
+                let records = response.records;
                 Some(Event::Records(Chunk {
                     at,
                     from,

@@ -64,7 +64,8 @@ mod tests {
 
     #[test]
     fn fetches_wait_long_only_while_nothing_happens() {
-        let (start, long) = (Instant::now(), Duration::from_secs(10));
+        let start = Instant::now();
+        let long = Duration::from_secs(10);
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut idle = IdleFetches::new(start);
         assert!(idle.begin(at(5), NodeId(1)).is_none());

@@ -311,7 +311,8 @@ impl Member {
                 classic::MemberRequest::Join(_) | classic::MemberRequest::Sync { .. }
             )
         );
-        let (coordinator, cluster) = (self.coordinator.clone(), self.cluster.clone());
+        let coordinator = self.coordinator.clone();
+        let cluster = self.cluster.clone();
         let on_unknown = self.on_unknown;
         let job = self.jobs.spawn(boxed(async move {
             let response = match &request {
@@ -546,7 +547,8 @@ impl Member {
 
     fn look_for_matching(&mut self, pattern: Arc<TopicPattern>) {
         self.refreshing = true;
-        let (cluster, subscribed) = (self.cluster.clone(), self.subscribed);
+        let cluster = self.cluster.clone();
+        let subscribed = self.subscribed;
         self.jobs.spawn(boxed(async move {
             JobResult::Matching(subscribed, matching(&cluster, &pattern).await)
         }));

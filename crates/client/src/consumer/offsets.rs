@@ -54,7 +54,8 @@ pub(super) async fn look_up(
     });
     let others = others.await;
     let span = |at, start| {
-        let (latest, other) = (offset_of(&latest, at)?, offset_of(&others, at)?);
+        let latest = offset_of(&latest, at)?;
+        let other = offset_of(&others, at)?;
         let first = match start {
             Start::Earliest => other,
             Start::Latest => latest,

@@ -133,7 +133,8 @@ impl Replay {
 
     fn add_partitions(&mut self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            let (cluster, assigned) = (self.consumer.cluster(), self.consumer.assignment());
+            let cluster = self.consumer.cluster();
+            let assigned = self.consumer.assignment();
             let mut new = Vec::new();
             for name in &self.topics {
                 let topic = cluster.fresh_topic(name, OnUnknownTopic::Fail).await?;

@@ -21,7 +21,8 @@ impl State {
             |(at, start): (TopicPartition, Start)| Some((self.fetcher.number(&at)?, (at, start)));
         let (numbers, requested): (Vec<u64>, Vec<_>) =
             partitions.into_iter().filter_map(numbered).unzip();
-        let (admin, isolation) = (Admin::new(&self.cluster), self.config.isolation);
+        let admin = Admin::new(&self.cluster);
+        let isolation = self.config.isolation;
         let backoff = self.cluster.config().backoff;
         self.jobs.spawn(boxed(async move {
             if failures > 0 {
@@ -63,7 +64,8 @@ impl State {
 
     /// Handles an offset that is not in the log. The broker did not say which offsets are.
     pub(super) fn out_of_range(&mut self, at: TopicPartition, number: u64, offset: i64) {
-        let (cluster, isolation) = (self.cluster.clone(), self.config.isolation);
+        let cluster = self.cluster.clone();
+        let isolation = self.config.isolation;
         self.jobs.spawn(boxed(async move {
             let result = bounds(&Admin::new(&cluster), isolation, &at).await;
             JobResult::Bounds {

@@ -393,7 +393,8 @@ impl State {
 
     fn fetch(&mut self, now: Instant, node: NodeId, targets: Vec<Target>) {
         let long_wait = self.idle.begin(now, node);
-        let (cluster, mut config) = (self.cluster.clone(), self.config.clone());
+        let cluster = self.cluster.clone();
+        let mut config = self.config.clone();
         let may_resume = self
             .paused_at
             .is_some_and(|at| now.saturating_duration_since(at) < SHORT_WAITS_END_AFTER);

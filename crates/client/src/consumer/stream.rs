@@ -184,7 +184,8 @@ impl State {
                     return Some(record);
                 }
                 Some(Err(error)) => {
-                    let (at, behind) = (begun.batch.at.clone(), begun.batch.position_behind());
+                    let at = begun.batch.at.clone();
+                    let behind = begun.batch.position_behind();
                     self.cannot_read(&at, error, Some(behind));
                 }
                 None => {

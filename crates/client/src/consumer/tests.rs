@@ -163,10 +163,8 @@ fn bounds(request: &ListOffsetsRequest, ends: &mut VecDeque<i64>) -> ListOffsets
         _ => LAST_STABLE_OFFSET,
     };
     let partition = |requested: &protocol::list_offsets::request::ListOffsetsPartition| {
-        let (partition_index, offset) = (
-            requested.partition_index,
-            offset(requested.partition_index, requested.timestamp),
-        );
+        let partition_index = requested.partition_index;
+        let offset = offset(requested.partition_index, requested.timestamp);
         ListOffsetsPartitionResponse {
             partition_index,
             offset,

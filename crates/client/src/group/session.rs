@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn either_clock_ends_a_lease() {
-        let (monotonic, wall) = (Instant::now(), SystemTime::now());
+        let monotonic = Instant::now();
+        let wall = SystemTime::now();
         let expiry = Expiry {
             monotonic: monotonic + HOUR,
             wall: wall + HOUR,

@@ -101,7 +101,8 @@ impl Task {
     ) -> Self {
         let mut member = Classic::new(settings, Instant::now());
         member.enter();
-        let (preparation, jobs) = (Preparation::None, JoinSet::new());
+        let preparation = Preparation::None;
+        let jobs = JoinSet::new();
         Self {
             coordinator,
             member,
@@ -205,7 +206,8 @@ impl Task {
         };
         let waits_for_others =
             matches!(request, MemberRequest::Join(_) | MemberRequest::Sync { .. });
-        let (coordinator, news) = (self.coordinator.clone(), self.news.clone());
+        let coordinator = self.coordinator.clone();
+        let news = self.news.clone();
         let sent = Instant::now();
         let job = self.jobs.spawn(boxed(async move {
             let response = match &request {

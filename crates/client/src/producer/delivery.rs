@@ -63,7 +63,8 @@ impl Delivery {
     /// Waits until the record is delivered or has failed. If this call is dropped, the record is still sent, and you
     /// can call it again.
     pub async fn wait(&self) -> Result<RecordMetadata, Error> {
-        let (mut batch, mut index) = (&self.batch, self.index);
+        let mut batch = &self.batch;
+        let mut index = self.index;
         loop {
             match batch.outcome.wait().await {
                 Outcome::Ended(outcome) => return batch.delivered(index, outcome),
@@ -74,7 +75,8 @@ impl Delivery {
 
     /// Returns the result if it is already known.
     pub fn outcome(&self) -> Option<Result<RecordMetadata, Error>> {
-        let (mut batch, mut index) = (&self.batch, self.index);
+        let mut batch = &self.batch;
+        let mut index = self.index;
         loop {
             match batch.outcome.get()? {
                 Outcome::Ended(outcome) => return Some(batch.delivered(index, outcome)),

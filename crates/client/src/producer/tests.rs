@@ -82,7 +82,8 @@ async fn soon<T>(what: impl Future<Output = T>) -> T {
 
 async fn broker(script: Arc<Mutex<Script>>, asking: watch::Sender<ReceivedRequest>) -> Address {
     fake::listen("127.0.0.1", move |mut socket| {
-        let (script, asking) = (script.clone(), asking.clone());
+        let script = script.clone();
+        let asking = asking.clone();
         let port = socket.local_addr().unwrap().port();
         let response =
             move |script: Script, mut requested: fake::ReceivedRequest| match requested.key {

@@ -8,13 +8,15 @@ fn properties(text: &str) -> Properties {
 }
 
 fn producer(text: &str) -> Result<(Config, producer::Config, Vec<Warning>), Error> {
-    let (mut client, mut producer) = (Config::new(Vec::new()), producer::Config::default());
+    let mut client = Config::new(Vec::new());
+    let mut producer = producer::Config::default();
     let warnings = properties(text).apply_to_producer(&mut client, &mut producer)?;
     Ok((client, producer, warnings))
 }
 
 fn consumer(text: &str) -> Result<(Config, consumer::Config, Vec<Warning>), Error> {
-    let (mut client, mut consumer) = (Config::new(Vec::new()), consumer::Config::default());
+    let mut client = Config::new(Vec::new());
+    let mut consumer = consumer::Config::default();
     let warnings = properties(text).apply_to_consumer(&mut client, &mut consumer)?;
     Ok((client, consumer, warnings))
 }
@@ -102,7 +104,8 @@ fn settings_of_a_group() {
 #[test]
 fn settings_of_a_share_group() {
     use crate::share::{self, Acknowledgement, AcquireMode};
-    let (mut client, mut config) = (Config::new(Vec::new()), share::Config::default());
+    let mut client = Config::new(Vec::new());
+    let mut config = share::Config::default();
     let text = "group.id=g\nshare.acknowledgement.mode=explicit\nshare.acquire.mode=record_limit\nmax.poll.records=7\n\
                 fetch.max.bytes=9\nauto.offset.reset=latest";
     let warnings = properties(text)

@@ -204,7 +204,8 @@ fn push_missing(runs: &mut Vec<Run>, first: i64, last: i64, unreadable: &[(i64, 
         if from > last {
             break;
         }
-        let (from, to) = (from.max(next), to.min(last));
+        let from = from.max(next);
+        let to = to.min(last);
         if from > to {
             continue;
         }

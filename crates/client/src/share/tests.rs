@@ -21,7 +21,8 @@ async fn consumer() -> ShareConsumer {
 async fn consumer_told(codes: &'static [ErrorCode], epochs: &Epochs) -> ShareConsumer {
     let received = epochs.clone();
     let address: Address = fake::listen("127.0.0.1", move |socket| {
-        let (received, port) = (received.clone(), socket.local_addr().unwrap().port());
+        let received = received.clone();
+        let port = socket.local_addr().unwrap().port();
         fake::converse(socket, move |mut requested| match requested.key {
             ApiKey::ApiVersions => Some(requested.offer(&[
                 (ApiKey::ApiVersions, 3),

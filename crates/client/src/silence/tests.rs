@@ -56,7 +56,8 @@ impl Brokers {
     }
 
     async fn add(self: &Arc<Self>, node_id: i32) {
-        let (host, port) = ("127.0.0.1".into(), self.listen(node_id).await.port.into());
+        let host = "127.0.0.1".into();
+        let port = self.listen(node_id).await.port.into();
         self.members.lock().unwrap().push(MetadataResponseBroker {
             node_id,
             host,
@@ -90,10 +91,8 @@ impl Brokers {
 async fn start() -> (Arc<Brokers>, Cluster) {
     let brokers = Arc::new(Brokers::default());
     for node_id in [1, 2] {
-        let (host, port) = (
-            "127.0.0.1".into(),
-            brokers.listen(node_id).await.port.into(),
-        );
+        let host = "127.0.0.1".into();
+        let port = brokers.listen(node_id).await.port.into();
         brokers
             .members
             .lock()
@@ -105,10 +104,8 @@ async fn start() -> (Arc<Brokers>, Cluster) {
                 rack: None,
             });
     }
-    let (config, hour) = (
-        Config::new(vec![brokers.listen(1).await]),
-        Duration::from_secs(3600),
-    );
+    let config = Config::new(vec![brokers.listen(1).await]);
+    let hour = Duration::from_secs(3600);
     let config = Config {
         request_timeout: hour,
         connect_timeout: hour,
@@ -219,7 +216,9 @@ async fn a_silent_bootstrap_address_is_left_but_keeps_its_other_requests() {
 
 #[test]
 fn one_witness_is_asked_per_interval_and_another_if_it_fails_or_is_silent() {
-    let (start, ms, brokers) = (Instant::now(), Duration::from_millis, [1, 2].map(NodeId));
+    let start = Instant::now();
+    let ms = Duration::from_millis;
+    let brokers = [1, 2].map(NodeId);
     for (response, at, expected) in [
         (Some(&brokers[..]), 99, None),
         (Some(&brokers[..]), 100, Some(1)),
@@ -281,7 +280,8 @@ fn metadata(brokers: &[i32], in_sync: &[Vec<i32>]) -> Metadata {
 
 #[test]
 fn a_broker_is_gone_if_a_witness_doubts_it_and_it_is_silent() {
-    let (start, ms) = (Instant::now(), Duration::from_millis);
+    let start = Instant::now();
+    let ms = Duration::from_millis;
     for (response, overdue_at, silent_for, is_gone) in [
         (metadata(&[2], &[]), 0, 0, false),
         (metadata(&[2], &[]), 0, 300, true),

@@ -693,10 +693,8 @@ async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
 
 async fn unsubscribing(protocol: GroupProtocol) {
     let cluster = environment::cluster().await;
-    let (one, two) = (
-        topic(&cluster, "one", 1).await,
-        topic(&cluster, "two", 1).await,
-    );
+    let one = topic(&cluster, "one", 1).await;
+    let two = topic(&cluster, "two", 1).await;
     let group = environment::unique("group");
     let mut consumer = Consumer::new(&cluster, member(&group, protocol));
     let has = |consumer: &Consumer, topic: &str| {
@@ -869,7 +867,8 @@ mod modern {
             consumer.subscribe([topic.as_str()]).unwrap();
             consumer
         };
-        let (mut first, mut second) = (join(), join());
+        let mut first = join();
+        let mut second = join();
         poll_until(&mut [&mut first, &mut second], |assigned, _| {
             sizes(assigned) == [1, 1]
         })

@@ -87,7 +87,8 @@ async fn keys_headers_and_timestamps_come_back() {
             continue;
         };
         for found in batch.records() {
-            let (found, sent) = (found.unwrap(), records[nth]);
+            let found = found.unwrap();
+            let sent = records[nth];
             assert_eq!((found.key, found.value), (sent.key, sent.value));
             assert_eq!(Some(found.timestamp), sent.timestamp);
             assert_eq!(found.headers.collect::<Vec<_>>(), sent.headers);

@@ -54,7 +54,8 @@ pub(crate) async fn share(
     members: &mut [&mut StreamsMember],
     expected: &[usize],
 ) -> BTreeMap<usize, Vec<i32>> {
-    let (began, mut owned) = (Instant::now(), BTreeMap::new());
+    let began = Instant::now();
+    let mut owned = BTreeMap::new();
     loop {
         let sizes: Vec<usize> = (0..members.len())
             .map(|at| owned.get(&at).map_or(usize::MAX, Vec::len))
@@ -77,7 +78,8 @@ pub(crate) async fn share(
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn members_share_the_tasks_of_an_application() {
     let cluster = environment::cluster().await;
-    let (group, source) = (unique("counts"), unique("words"));
+    let group = unique("counts");
+    let source = unique("words");
     let changelog = format!("{group}-store-changelog");
     create(&cluster, &source, 4).await;
     let member = || {
@@ -115,7 +117,8 @@ async fn members_share_the_tasks_of_an_application() {
 
     let mut second = member();
     // The first keeps two of its tasks, and learns that before the second gets the others.
-    let (began, mut kept) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut kept = Vec::new();
     while kept.len() != 2 {
         assert!(began.elapsed() < LIMIT, "{kept:?}");
         tokio::select! {
@@ -158,7 +161,8 @@ async fn members_share_the_tasks_of_an_application() {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_member_learns_what_its_application_lacks() {
     let cluster = environment::cluster().await;
-    let (group, source) = (unique("lacks"), unique("later"));
+    let group = unique("lacks");
+    let source = unique("later");
     let config = StreamsConfig::new(&group, topology(&source, &format!("{group}-changelog")));
     let mut member = StreamsMember::join(&cluster, config);
     let began = Instant::now();

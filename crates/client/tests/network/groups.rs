@@ -95,10 +95,8 @@ async fn a_group_misses_nothing() {
     let network = Network::new(TOPIC, PARTITIONS);
     let cluster = network.cluster().await;
     network.proxy.follow(FaultPlan::new(seed));
-    let (seen, stop) = (
-        Arc::new(Mutex::new(Seen::default())),
-        Arc::new(tokio::sync::SetOnce::new()),
-    );
+    let seen = Arc::new(Mutex::new(Seen::default()));
+    let stop = Arc::new(tokio::sync::SetOnce::new());
     let members: Vec<_> = (0..MEMBERS)
         .map(|_| tokio::spawn(read(cluster.clone(), seen.clone(), stop.clone())))
         .collect();

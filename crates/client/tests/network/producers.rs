@@ -31,7 +31,8 @@ async fn write(
         if Instant::now() >= until {
             break;
         }
-        let (partition, value) = (nth as i32 % PARTITIONS, value((writer, nth)));
+        let partition = nth as i32 % PARTITIONS;
+        let value = value((writer, nth));
         let record = Record {
             topic: TOPIC,
             partition: Some(partition),
@@ -59,7 +60,8 @@ async fn storm(config: Config) {
     let until = Instant::now() + STORM;
     let writers: Vec<_> = (0..PRODUCERS)
         .map(|writer| {
-            let (cluster, config) = (cluster.clone(), config.clone());
+            let cluster = cluster.clone();
+            let config = config.clone();
             tokio::spawn(async move { write(&cluster, writer, config, until).await })
         })
         .collect();
@@ -72,7 +74,8 @@ async fn storm(config: Config) {
         network.proxy.thaw();
     }
     network.proxy.behave();
-    let (mut acknowledged, mut sent) = (BTreeMap::new(), 0);
+    let mut acknowledged = BTreeMap::new();
+    let mut sent = 0;
     for writer in writers {
         for (number, delivery) in soon(writer).await.unwrap() {
             sent += 1;

@@ -125,7 +125,8 @@ fn sizes(members: &[&Consumer]) -> Vec<usize> {
 
 /// Polls until so many records have come, and returns their numbers.
 async fn read(member: &mut Consumer, count: usize) -> BTreeSet<i32> {
-    let (began, mut numbers) = (Instant::now(), BTreeSet::new());
+    let began = Instant::now();
+    let mut numbers = BTreeSet::new();
     while numbers.len() < count {
         assert!(began.elapsed() < LIMIT, "{} of {count} came", numbers.len());
         numbers.extend(poll(member).await);

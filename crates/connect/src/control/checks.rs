@@ -38,7 +38,8 @@ struct Validation {
 /// Compiles the transformations and predicates that have SQL. A module that is unavailable now is tried again by the task.
 fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
     let finding = |(key, class): (&String, &String)| {
-        let (prefix, class) = (key.strip_suffix("type")?, class.trim());
+        let prefix = key.strip_suffix("type")?;
+        let class = class.trim();
         catalogue.definition(class)?.get("functions")?;
         let own = with_prefix(settings, prefix);
         let error = match prefix.split_once('.')?.0 {
@@ -168,8 +169,9 @@ impl Connect {
         }
         if infos.error_count == 0 {
             // The connector knows which settings do not fit each other.
-            let (shared, written, settings) =
-                (self.shared.clone(), settings.clone(), resolved.clone());
+            let shared = self.shared.clone();
+            let written = settings.clone();
+            let settings = resolved.clone();
             let create = async move {
                 let plugin = lookup::connector(&shared.catalogue, &settings)?;
                 admit(&shared, &written).await?;
@@ -230,7 +232,8 @@ impl Connect {
             secrets,
         } = self.check(&settings).await?;
         if infos.error_count == 0 {
-            let (shared, tried) = (self.shared.clone(), resolved.clone());
+            let shared = self.shared.clone();
+            let tried = resolved.clone();
             let masks = Box::pin(async move { preview::misspelled_masks(&shared, &tried).await });
             // A system that is unavailable now is tried again by the task.
             for Finding { key, message } in isolated(masks).await.unwrap_or_default() {

@@ -324,10 +324,8 @@ impl Connect {
             return self.put(name, settings).await.map(drop);
         };
         let failed = |error: Error| Problem::Failed(error.to_string());
-        let (path, body) = (
-            connector_path(name, "/config").map_err(failed)?,
-            serde_json::json!(settings),
-        );
+        let path = connector_path(name, "/config").map_err(failed)?;
+        let body = serde_json::json!(settings);
         let passwords = worker.passwords(&settings).await.map_err(failed)?;
         let (status, body) = worker
             .send(web::Method::PUT, &path, &body)

@@ -26,7 +26,8 @@ pub(super) struct Supervisor {
 impl Supervisor {
     /// Ends with the worker, which then closes `changes`.
     pub(super) async fn run(self, changes: watch::Receiver<u64>) {
-        let (mut schedule, mut was_up) = (RestartSchedule::default(), true);
+        let mut schedule = RestartSchedule::default();
+        let mut was_up = true;
         while changes.has_changed().is_ok() {
             let report = self.round(&mut schedule).await;
             if was_up && let Err(error) = &report {
@@ -140,7 +141,8 @@ mod tests {
                 long("errors.restart.delay.max.ms", 300_000, ""),
             ];
             let restarts = Restarts::new(&ConfigDef::of(keys).parse(&Settings::new()).unwrap());
-            let (start, mut schedule) = (Instant::now(), RestartSchedule::default());
+            let start = Instant::now();
+            let mut schedule = RestartSchedule::default();
             let is_due =
                 |second: &u64| schedule.is_due(start + Duration::from_secs(*second), "a", restarts);
             assert_eq!(

@@ -258,10 +258,8 @@ impl Connect {
                 "the connector was resumed or deleted before its offsets were modified",
             ));
         }
-        let (id, transaction_timeout) = (
-            group.transactional_id(name, 0),
-            Boundary::Poll.transaction_timeout(),
-        );
+        let id = group.transactional_id(name, 0);
+        let transaction_timeout = Boundary::Poll.transaction_timeout();
         let producer = shared
             .clients
             .transactional_producer(settings, id, transaction_timeout)
@@ -298,7 +296,8 @@ impl Connect {
                 Err(error) => Err(failed(&error.into())),
             };
         };
-        let (mut set, mut forgotten) = (Vec::new(), Vec::new());
+        let mut set = Vec::new();
+        let mut forgotten = Vec::new();
         for position in positions {
             let (at, offset) = topic_position(&position)?;
             guard

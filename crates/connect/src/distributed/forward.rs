@@ -203,7 +203,8 @@ mod tests {
                 task,
             })
         };
-        let (leader, other) = ("http://leader:1/", "http://other:1/");
+        let leader = "http://leader:1/";
+        let other = "http://other:1/";
         let follower = GroupView {
             leader_url: leader.to_owned(),
             parts: [task(0)].into(),

@@ -174,7 +174,8 @@ impl GroupLink {
         shared: &Arc<WorkerContext>,
         connector: &str,
     ) -> Result<()> {
-        let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
+        let started = Instant::now();
+        let mut backoff = FIRST_BACKOFF;
         loop {
             let group_view = self.group_view.borrow().clone();
             let fenced = if group_view.is_leader {

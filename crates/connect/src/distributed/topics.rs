@@ -107,7 +107,8 @@ pub(crate) async fn send(
 }
 
 pub(crate) fn addressed<'a>(topic: &'a str, record: &'a TopicRecord) -> producer::Record<'a> {
-    let (key, value) = (Some(&record.key[..]), record.value.as_deref());
+    let key = Some(&record.key[..]);
+    let value = record.value.as_deref();
     producer::Record {
         topic,
         partition: None,
@@ -140,7 +141,8 @@ pub(super) async fn read_to_end(
 ) -> Result<(), client::Error> {
     const MAX_BACKOFF: Duration = Duration::from_millis(200);
     let admin = Admin::new(cluster);
-    let (mut ends, mut backoff) = (BTreeMap::new(), Duration::from_millis(1));
+    let mut ends = BTreeMap::new();
+    let mut backoff = Duration::from_millis(1);
     // This finds the partitions, also new ones.
     replay.catch_up(&mut *apply).await?;
     loop {

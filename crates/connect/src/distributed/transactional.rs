@@ -83,10 +83,8 @@ async fn run(
         dead_letters,
         support,
     } = source;
-    let (boundary, settings) = (
-        Boundary::new(config, context.flush_interval),
-        config.settings(),
-    );
+    let boundary = Boundary::new(config, context.flush_interval);
+    let settings = config.settings();
     // The worker waits for the end of a task that it stops, and does not answer it meanwhile.
     let stop = stop_requested(context.commands.clone());
     let start = async {
@@ -310,10 +308,8 @@ impl Sender {
         let mut wait = std::pin::pin!(wait);
         let mut commands = self.context.commands.clone();
         loop {
-            let (deadline, first) = (
-                self.boundaries.deadline(),
-                self.in_flight.front().map(|(last, _)| last.clone()),
-            );
+            let deadline = self.boundaries.deadline();
+            let first = self.in_flight.front().map(|(last, _)| last.clone());
             let interval = async {
                 match deadline {
                     Some(deadline) => sleep_until(deadline.into()).await,
@@ -354,7 +350,8 @@ impl Sender {
         if let Some(end) = ends.get(&0) {
             self.end_transaction(*end).await?;
         }
-        let (mut last, mut bytes) = (None, 0);
+        let mut last = None;
+        let mut bytes = 0;
         for (count, record) in (1..).zip(records) {
             if let Some((delivery, size)) = self.send(record).await? {
                 (last, bytes) = (Some(delivery), bytes + OVERHEAD + size);
@@ -390,7 +387,8 @@ impl Sender {
             partition,
             offset,
         } = record;
-        let (letters, from) = (self.dead_letters.as_ref(), (&partition, offset.as_ref()));
+        let letters = self.dead_letters.as_ref();
+        let from = (&partition, offset.as_ref());
         let sent = match preparation::prepare(&mut self.context, letters, record, from).await? {
             Preparation::Ready(record) => {
                 if *record.topic == *self.offsets.topic() {

@@ -181,7 +181,8 @@ impl HiddenFields {
             Some(index) => self.kinds.swap(0, index),
             None => {
                 self.kinds.truncate(Self::MAX_KINDS - 1);
-                let (topic, schema) = (Arc::clone(&record.topic), Arc::clone(schema));
+                let topic = Arc::clone(&record.topic);
+                let schema = Arc::clone(schema);
                 let presence = |name| {
                     schema
                         .field(name)

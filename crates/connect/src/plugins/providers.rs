@@ -101,7 +101,8 @@ impl Providers {
     }
 
     fn resolve_value(&self, value: &str) -> Result<String> {
-        let (mut done, mut rest) = (String::new(), value);
+        let mut done = String::new();
+        let mut rest = value;
         while let Some((before, after)) = rest.split_once("${") {
             done.push_str(before);
             let found = after.split_once('}').and_then(|(reference, behind)| {

@@ -98,12 +98,12 @@ impl Call {
         let Ok(caller) = Caller::from_request_parts(&mut parts, &()).await;
         let path = Path::<Vec<String>>::from_request_parts(&mut parts, &()).await;
         let mut names = path.map_err(IntoResponse::into_response)?.0.into_iter();
-        let (name, task) = (
-            names.next().unwrap_or_default(),
-            names.next().unwrap_or_default(),
-        );
-        let (headers, query) = (parts.headers.clone(), parts.uri.query().map(str::to_owned));
-        let (method, path) = (parts.method.clone(), parts.uri.path().to_owned());
+        let name = names.next().unwrap_or_default();
+        let task = names.next().unwrap_or_default();
+        let headers = parts.headers.clone();
+        let query = parts.uri.query().map(str::to_owned);
+        let method = parts.method.clone();
+        let path = parts.uri.path().to_owned();
         let bytes = Bytes::from_request(Request::from_parts(parts, body), &()).await;
         Ok(Self {
             api,

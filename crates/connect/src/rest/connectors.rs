@@ -140,7 +140,8 @@ impl Api {
 
     /// Adds what only the worker of a task knows. Returns whether the task is healthy.
     fn add_progress(&self, id: &TaskId, state: &mut Map<String, Value>) -> Option<bool> {
-        let (metrics, now) = (self.connect.shared.metrics.find(id)?, Instant::now());
+        let metrics = self.connect.shared.metrics.find(id)?;
+        let now = Instant::now();
         let health = metrics.health().clone();
         let numbers = health
             .numbers(now)
@@ -297,7 +298,8 @@ async fn config(Call { api, name, .. }: Call) -> ApiResult<Response> {
 }
 
 async fn put_config(mut call: Call) -> ApiResult<Response> {
-    let (name, config) = (call.name.clone(), settings(call.body()?)?);
+    let name = call.name.clone();
+    let config = settings(call.body()?)?;
     let _reservation = call.reserve(&name)?;
     call.choose_worker(&name, &config).await?;
     call.configure(config).await

@@ -173,9 +173,11 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
         lookup::connector(connect.catalogue(), config)
             .is_ok_and(|plugin| plugin.connector.class == ICEBERG_SINK)
     });
-    let (mut tables, mut has_failed) = (Vec::new(), false);
+    let mut tables = Vec::new();
+    let mut has_failed = false;
     for config in configs {
-        let (shared, only) = (connect.shared.clone(), only.map(str::to_owned));
+        let shared = connect.shared.clone();
+        let only = only.map(str::to_owned);
         let served = isolated(Box::pin(async move {
             let settings = shared.resolve(&config).await?;
             let mut connector = shared.connector(&settings)?;

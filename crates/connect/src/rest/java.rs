@@ -221,7 +221,8 @@ impl Call {
     }
 
     async fn relay(&self) -> ApiResult<Response> {
-        let (java, connector) = (self.java(), &self.java_connectors[&self.name]);
+        let java = self.java();
+        let connector = &self.java_connectors[&self.name];
         let route: Vec<_> = self
             .path
             .split('/')
@@ -263,10 +264,8 @@ impl Call {
         } else {
             self.method.clone()
         };
-        let (path, mask) = (
-            connector_path(&self.name, &rest)?,
-            Mask::new(java, &connector.config).await?,
-        );
+        let path = connector_path(&self.name, &rest)?;
+        let mask = Mask::new(java, &connector.config).await?;
         let (status, body) = mask.check(java.send(method, &path, &body).await?)?;
         let body = match route[..] {
             _ if body.is_null() => return Ok(status.into_response()),
@@ -306,7 +305,8 @@ impl Call {
                     state["warnings"] = json!([SAME_NAME]);
                 }
             } else if is_visible[index] {
-                let (mask, mut parts) = (Mask::new(&java, &connector.config).await?, Map::new());
+                let mask = Mask::new(&java, &connector.config).await?;
+                let mut parts = Map::new();
                 if self.has_parameter("expand", "status") {
                     parts.insert(
                         "status".to_owned(),

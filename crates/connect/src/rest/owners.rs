@@ -60,7 +60,8 @@ impl Call {
                 "Only the worker sets `{key}`; remove it, and use `PUT /connectors/NAME/owner`"
             )));
         }
-        let (caller, is_team) = (self.caller.owner().await?, !self.is_administrator().await?);
+        let caller = self.caller.owner().await?;
+        let is_team = !self.is_administrator().await?;
         if !is_team && known.contains_key(TEAM_MARK) {
             settings.extend(
                 known
@@ -108,7 +109,8 @@ impl Call {
                 self.caller
             )));
         }
-        let (connect, principal) = (&self.api.connect, caller.principal().to_owned());
+        let connect = &self.api.connect;
+        let principal = caller.principal().to_owned();
         let count = connect.look(move |herder| {
             herder
                 .connectors()
@@ -167,7 +169,8 @@ struct HandOver {
 pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
     let name = call.name.clone();
     call.locate(&name).await?;
-    let (HandOver { owner }, connect) = (call.body()?, &call.api.connect);
+    let HandOver { owner } = call.body()?;
+    let connect = &call.api.connect;
     let mut settings = call.stored_config(&name).await?;
     let Some(caller) = call.caller.owner().await? else {
         return Err(bad_request(

@@ -54,7 +54,8 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
 }
 
 async fn definition(call: Call) -> ApiResult<Json<Value>> {
-    let (catalogue, name) = (call.api.connect.catalogue(), &call.name);
+    let catalogue = call.api.connect.catalogue();
+    let name = &call.name;
     if catalogue.definition(name).is_none()
         && let Some(worker) = call.java_worker()?
         && worker.has_class(name).await?
@@ -132,10 +133,8 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
             )));
         }
     }
-    let (connector, needs_java) = (
-        connector.unwrap_or_default(),
-        java::is_needed(catalogue, &settings),
-    );
+    let connector = connector.unwrap_or_default();
+    let needs_java = java::is_needed(catalogue, &settings);
     // Nothing is stored, so a built-in class can be tried while the Java worker is down.
     let chosen = call.choose_worker(&connector, &settings).await;
     if needs_java {

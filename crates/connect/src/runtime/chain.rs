@@ -212,7 +212,8 @@ impl Chain {
         };
         let steps = list("transforms").into_iter().map(|alias| {
             let mut own = with_prefix(settings, &format!("transforms.{alias}."));
-            let (predicate, negate) = (own.remove("predicate"), own.remove("negate"));
+            let predicate = own.remove("predicate");
+            let negate = own.remove("negate");
             let class = own.remove("type").unwrap_or_default();
             let transformation = catalogue.transformation(class.trim())?;
             let predicate = predicate.map(|alias| {
@@ -230,7 +231,8 @@ impl Chain {
                 class: transformation.class.clone(),
                 plugin: transformation.create(&own)?,
             };
-            let (prefix, fields) = (format!("transforms.{alias}."), named.plugin.named_fields());
+            let prefix = format!("transforms.{alias}.");
+            let fields = named.plugin.named_fields();
             let hidden = fields
                 .iter()
                 .copied()
@@ -273,7 +275,8 @@ impl Chain {
             class: header.class.clone(),
             plugin: header.create(&own)?,
         };
-        let (key, value) = (converter("key")?, converter("value")?);
+        let key = converter("key")?;
+        let value = converter("value")?;
         Ok(Self {
             steps,
             looks_at,
@@ -413,7 +416,8 @@ impl Chain {
                     .value,
             )?
         };
-        let (key_id, value_id) = (id(KEY_SCHEMA_ID_HEADER), id(VALUE_SCHEMA_ID_HEADER));
+        let key_id = id(KEY_SCHEMA_ID_HEADER);
+        let value_id = id(VALUE_SCHEMA_ID_HEADER);
         if let Some(bytes) = payload::raw_bytes(&record.key).filter(|_| key) {
             let key = self
                 .key

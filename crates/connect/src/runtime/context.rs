@@ -59,7 +59,9 @@ impl WorkerContext {
         if guard.has_owner() {
             self.authorizer.refresh().await?;
         }
-        let (shared, guard, mut settings) = (self.clone(), guard.clone(), settings.clone());
+        let shared = self.clone();
+        let guard = guard.clone();
+        let mut settings = settings.clone();
         // The name of a user can look like a reference.
         let owner = settings.remove_entry(OWNER);
         let mut resolved = joined(

@@ -61,7 +61,8 @@ pub(crate) struct Failure {
 impl Failure {
     /// Returns the error of a task that does not tolerate this one. `place` names the record.
     pub(crate) fn into_error(self, place: &str) -> Error {
-        let (stage, class) = (self.stage.name(), self.class);
+        let stage = self.stage.name();
+        let class = self.class;
         let what = format!("{TOLERANCE_EXCEEDED}{stage} in {class} failed for {place}");
         Error::new(what)
             .because(self.error)

@@ -178,13 +178,11 @@ mod tests {
 
     #[test]
     fn a_call_that_does_not_return_makes_the_lag_unknown() {
-        let (start, mut health) = (
-            Instant::now(),
-            Health {
-                consumer_lag: Some(0),
-                ..Health::default()
-            },
-        );
+        let start = Instant::now();
+        let mut health = Health {
+            consumer_lag: Some(0),
+            ..Health::default()
+        };
         health.step(start, false);
         assert_eq!(
             (health.is_healthy(start), health.numbers(start)),
@@ -199,7 +197,8 @@ mod tests {
 
     #[test]
     fn empty_polls_without_contact_are_silence_but_a_pause_is_not() {
-        let (start, mut health) = (Instant::now(), Health::default());
+        let start = Instant::now();
+        let mut health = Health::default();
         health.progress.last_contact = Some(start);
         for (second, is_paused, expected) in [
             (0, false, Some(true)),
@@ -215,7 +214,8 @@ mod tests {
 
     #[test]
     fn taking_records_does_not_hide_that_flushes_fail() {
-        let (start, mut health) = (Instant::now(), Health::default());
+        let start = Instant::now();
+        let mut health = Health::default();
         health.step(start, false);
         health.note_call(start, Call::Flush, Some("full".to_owned()));
         health.note_call(start, Call::Records, None);

@@ -32,7 +32,8 @@ impl<'a> Losses<'a> {
 
     /// Returns the accepted losses for the start of a task. Fails if there is another one.
     pub(crate) async fn check(&self) -> Result<AcceptedLosses> {
-        let (mut accepted, mut open) = (AcceptedLosses::default(), Vec::new());
+        let mut accepted = AcceptedLosses::default();
+        let mut open = Vec::new();
         for loss in self.read().await? {
             if loss.is_accepted {
                 accepted.insert(&loss.id);
@@ -137,7 +138,8 @@ impl<'a> Losses<'a> {
     }
 
     fn failure(&self, message: &str) -> Error {
-        let (message, name) = (message.trim_end_matches('.'), self.connector);
+        let message = message.trim_end_matches('.');
+        let name = self.connector;
         Error::new(format!("{message}. The task stays failed until you run `mainstem connect accept-loss {name}`, or set its offsets")).without_restart()
     }
 

@@ -251,7 +251,8 @@ impl TaskMetrics {
 
     /// Notes that the task runs or is paused from now on. `None` notes its end.
     pub(crate) fn enters(&self, is_paused: Option<bool>) {
-        let (mut times, now) = (self.times(), Instant::now());
+        let mut times = self.times();
+        let now = Instant::now();
         *times = Times {
             present: is_paused.map(|is_paused| (is_paused, now)),
             ..times.at(now)
@@ -506,7 +507,8 @@ fn health(
         else {
             continue;
         };
-        let (health, has_failed) = (metrics.health(), task.status.state == State::Failed);
+        let health = metrics.health();
+        let has_failed = task.status.state == State::Failed;
         let is_healthy = if has_failed {
             Some(false)
         } else {
@@ -540,7 +542,8 @@ fn health(
 }
 
 fn starts(page: &mut Encoder, what: &str, starts: &Startups) {
-    let (succeeded, failed) = (starts.succeeded.load(Relaxed), starts.failed.load(Relaxed));
+    let succeeded = starts.succeeded.load(Relaxed);
+    let failed = starts.failed.load(Relaxed);
     let name = |rest: &str| format!("kafka_connect_connect_worker_metrics_{what}_startup_{rest}");
     page.counter(
         &name("attempts_total"),

@@ -418,7 +418,8 @@ mod tests {
     async fn a_connector_moves_between_running_workers() {
         let folder = tempfile::tempdir().unwrap();
         let open = || FileOffsets::open(Some(folder.path().join("connect.offsets"))).unwrap();
-        let (first, second) = (open(), open());
+        let first = open();
+        let second = open();
         first
             .write("a", vec![(part("x"), Some(position(1)))])
             .await

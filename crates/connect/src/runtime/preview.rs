@@ -125,9 +125,13 @@ pub(crate) async fn findings(
         return Ok(Vec::new());
     }
     let connector = shared.connector(settings)?;
-    let (mut looked, mut has_good, mut misfits) = (0, !is_sink, Vec::new());
+    let mut looked = 0;
+    let mut has_good = !is_sink;
+    let mut misfits = Vec::new();
     let mut take = {
-        let (looked, has_good, misfits) = (&mut looked, &mut has_good, &mut misfits);
+        let looked = &mut looked;
+        let has_good = &mut has_good;
+        let misfits = &mut misfits;
         move |chain: &Chain, record: Option<Record>| {
             if let Some(record) = record
                 && !*has_good

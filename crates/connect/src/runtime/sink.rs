@@ -112,10 +112,15 @@ impl Sink {
         dead_letters: Option<DeadLetters>,
         logs: Logs,
     ) -> Self {
-        let (looks_at, max_batch_records) = (task.looks_at(), task.max_batch_records().max(1));
+        let looks_at = task.looks_at();
+        let max_batch_records = task.max_batch_records().max(1);
         context.chain.has_exact_numbers = task.wants_exact_numbers();
-        let (taken, committed) = (Offsets::new(), Offsets::new());
-        let (read, batch, raw, refused) = (VecDeque::new(), Vec::new(), Vec::new(), Vec::new());
+        let taken = Offsets::new();
+        let committed = Offsets::new();
+        let read = VecDeque::new();
+        let batch = Vec::new();
+        let raw = Vec::new();
+        let refused = Vec::new();
         Self {
             context,
             task,
@@ -157,7 +162,9 @@ impl Sink {
         }
         self.context.metrics.waits(Some(JOINS.to_owned()));
         let mut commit_at = Instant::now() + self.context.flush_interval;
-        let (mut attempts, mut not_before, mut last_poll) = (0, Instant::now(), Instant::now());
+        let mut attempts = 0;
+        let mut not_before = Instant::now();
+        let mut last_poll = Instant::now();
         loop {
             let command = self.context.command();
             if command == Command::Stop {
@@ -314,7 +321,8 @@ impl Sink {
             deferred,
             ..
         } = self;
-        let (stall, wanted) = (context.stall, (self.looks_at, ahead));
+        let stall = context.stall;
+        let wanted = (self.looks_at, ahead);
         let outcome = select! {
             biased;
             outcome = Context::within(stall, "`put`", task.put(batch)) => outcome,
@@ -380,7 +388,8 @@ impl Sink {
         // Each batch names its topics again, because a user may have reset the list.
         let mut topics = BTreeSet::new();
         for mut read in raw {
-            let (raw, looks_at) = (&read.record, self.looks_at);
+            let raw = &read.record;
+            let looks_at = self.looks_at;
             let decoded = match read.decoded.take() {
                 Some(record) => Ok(*record),
                 None => {
@@ -435,13 +444,16 @@ impl Sink {
     /// Notes how far the task is, once it has taken everything that was read.
     fn note_taken(&mut self, consumer: &Consumer) {
         // What is still held back is not taken.
-        let (mut held, mut last, mut lag) = (BTreeMap::new(), None, 0);
+        let mut held = BTreeMap::new();
+        let mut last = None;
+        let mut lag = 0;
         for ConsumedEntry { record, .. } in &self.read {
             if last.replace(&record.at) != Some(&record.at) {
                 held.entry(&record.at).or_insert(record.offset);
             }
         }
-        let (mut total, mut known) = (0, 0);
+        let mut total = 0;
+        let mut known = 0;
         for (at, Position { offset, .. }) in consumer.positions() {
             let next = held.get(&at).copied().unwrap_or(offset);
             if let Some(own) = consumer.current_lag(&at) {

@@ -280,7 +280,8 @@ impl Sender {
             offset,
         } in records
         {
-            let (letters, from) = (self.dead_letters.as_ref(), (&partition, offset.as_ref()));
+            let letters = self.dead_letters.as_ref();
+            let from = (&partition, offset.as_ref());
             let done = preparation::prepare(&mut self.context, letters, record, from).await?;
             let own = if let Preparation::Ready(record) = &done {
                 record.encoded.size()

@@ -95,7 +95,9 @@ impl Context {
             .health()
             .step(Instant::now().into_std(), command == Command::Pause);
         if command != Command::Stop && self.reported.replace(command) != Some(command) {
-            let (id, run, is_paused) = (self.id.clone(), self.run, command == Command::Pause);
+            let id = self.id.clone();
+            let run = self.run;
+            let is_paused = command == Command::Pause;
             self.startup.end(true);
             self.metrics.enters(Some(is_paused));
             let _ = self
@@ -119,7 +121,8 @@ impl Context {
         &mut self,
         mut convert: impl FnMut(&mut Chain) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let (mut started, mut attempts) = (None::<Instant>, 0);
+        let mut started = None::<Instant>;
+        let mut attempts = 0;
         loop {
             let failure = match convert(&mut self.chain) {
                 Ok(done) => return Ok(done),
@@ -187,7 +190,8 @@ impl Context {
     }
 
     pub(crate) fn report_topic(&self, topic: &str) {
-        let (connector, topic) = (self.id.connector.clone(), topic.to_owned());
+        let connector = self.id.connector.clone();
+        let topic = topic.to_owned();
         let _ = self
             .reports
             .send(Event::Report(Report::Topic { connector, topic }));

@@ -91,7 +91,8 @@ impl Worker {
         if let Some(before) = self.connectors.insert(name.to_owned(), commands) {
             before.send_replace(Command::Stop);
         }
-        let (shared, reports) = (self.shared.clone(), self.reports.clone());
+        let shared = self.shared.clone();
+        let reports = self.reports.clone();
         let startup = Startup::new(&shared.metrics.connector_starts);
         spawn(
             Arc::new(ConnectorRun {
@@ -114,7 +115,9 @@ impl Worker {
         }
         let Some(written) = deleted else { return };
         self.shared.metrics.forget(name);
-        let (shared, ends, name) = (self.shared.clone(), self.ends(name), name.to_owned());
+        let shared = self.shared.clone();
+        let ends = self.ends(name);
+        let name = name.to_owned();
         spawn(async move {
             for end in ends {
                 end.wait().await;
@@ -160,12 +163,11 @@ impl Worker {
             Command::Run
         });
         let (running, end) = EndSignal::channel();
-        let (shared, reports) = (self.shared.clone(), self.reports.clone());
+        let shared = self.shared.clone();
+        let reports = self.reports.clone();
         self.tasks.insert(id.clone(), TaskHandle { commands, end });
-        let (sources, startup) = (
-            self.sources.clone(),
-            Startup::new(&shared.metrics.task_starts),
-        );
+        let sources = self.sources.clone();
+        let startup = Startup::new(&shared.metrics.task_starts);
         let task = Arc::new(TaskRun {
             shared,
             sources,

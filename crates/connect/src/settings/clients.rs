@@ -74,10 +74,8 @@ impl ClientType {
 
     /// Checks one setting by itself.
     pub(crate) fn check(self, key: &str, value: &str) -> Result<(), properties::Error> {
-        let (properties, mut client) = (
-            Properties::from_iter([(key, value)]),
-            client::Config::new(Vec::new()),
-        );
+        let properties = Properties::from_iter([(key, value)]);
+        let mut client = client::Config::new(Vec::new());
         let checked = match self {
             Self::Producer => {
                 properties.apply_to_producer(&mut client, &mut producer::Config::default())

@@ -66,10 +66,8 @@ impl Review {
 
     /// Takes the settings of `key.converter`, `value.converter` or `header.converter`.
     pub(super) fn converter(&mut self, catalogue: &Catalogue, key: &str, class: &str) {
-        let (prefix, definition) = (
-            format!("{key}."),
-            lookup::converter(catalogue, key, class).ok(),
-        );
+        let prefix = format!("{key}.");
+        let definition = lookup::converter(catalogue, key, class).ok();
         // People often keep these when they change to a converter without a registry. There they protect nothing.
         let registry = ["schema.registry.*", "basic.auth.*", "bearer.auth.*"];
         if definition.is_some_and(|definition| !definition.policy().knows("schema.registry.url")) {
@@ -194,10 +192,8 @@ fn overrides(review: &mut Review, defaults: &Defaults, kind: Kind, settings: &Se
             }
             review.by_policy(&ClientType::auto_commit(prefix, settings));
         }
-        let (own, policy) = (
-            review.take(&|key| key.starts_with(prefix)),
-            Policy::new().include(prefix, client.policy()),
-        );
+        let own = review.take(&|key| key.starts_with(prefix));
+        let policy = Policy::new().include(prefix, client.policy());
         review.add(own.iter().map(|(key, value)| policy.judge(key, value)));
     }
 }

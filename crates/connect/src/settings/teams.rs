@@ -69,7 +69,8 @@ pub(crate) fn allows_name(entry: &str, name: &str) -> bool {
 
 /// Compares names and never looks them up, so that nobody reaches a host by pointing a name of their own at it.
 pub(crate) fn allows_address(entry: &str, address: &str) -> bool {
-    let (entry, address) = (entry.to_ascii_lowercase(), address.to_ascii_lowercase());
+    let entry = entry.to_ascii_lowercase();
+    let address = address.to_ascii_lowercase();
     let (Some((hosts, ports)), Some((host, port))) =
         (entry.rsplit_once(':'), address.rsplit_once(':'))
     else {

@@ -120,10 +120,8 @@ fn stages<T: ?Sized>(
         } else {
             "Predicates"
         };
-        let (prefix, group) = (
-            format!("{list_key}.{alias}."),
-            format!("{heading}: {alias}"),
-        );
+        let prefix = format!("{list_key}.{alias}.");
+        let group = format!("{heading}: {alias}");
         let classes: Vec<_> = plugins.iter().map(|plugin| plugin.class.clone()).collect();
         let key = Key::new(format!("{prefix}type"), Type::Class)
             .importance(High)
@@ -260,7 +258,8 @@ fn own(settings: &Settings) -> Settings {
 
 /// Finds transformations and predicates that have settings and would never run. A field would then go out unmasked.
 fn unlisted(list_key: &str, settings: &Settings, infos: &mut ConfigInfos) {
-    let (mut listed, prefix) = (list(settings, list_key), format!("{list_key}."));
+    let mut listed = list(settings, list_key);
+    let prefix = format!("{list_key}.");
     for key in settings.keys() {
         let Some(rest) = key.strip_prefix(&prefix) else {
             continue;

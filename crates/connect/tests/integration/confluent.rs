@@ -67,16 +67,15 @@ fn compare(
     converter: &dyn Converter,
     envelopes: &dyn Converter,
 ) -> Result<Vec<String>> {
-    let (topic, theirs) = (
-        text(&case["topic"]),
-        Bytes::from(BASE64_STANDARD.decode(text(&case["bytes"])).unwrap()),
-    );
+    let topic = text(&case["topic"]);
+    let theirs = Bytes::from(BASE64_STANDARD.decode(text(&case["bytes"])).unwrap());
     let read = |bytes: &Bytes| {
         converter
             .decode(topic, Some(bytes))
             .map(|data| facts(&data))
     };
-    let (expected, found) = (&case["read"], read(&theirs)?);
+    let expected = &case["read"];
+    let found = read(&theirs)?;
     let keys: BTreeSet<_> = [expected, &found]
         .iter()
         .flat_map(|it| it.as_object().unwrap().keys())
@@ -110,10 +109,8 @@ fn compare(
 
 /// Whether `docs/reference/converter-settings.md` names the difference.
 fn is_documented(case: &Json, key: &str, ours: &Json) -> bool {
-    let (ours, theirs) = (
-        ours.as_str().unwrap_or_default(),
-        case["read"][key].as_str().unwrap_or_default(),
-    );
+    let ours = ours.as_str().unwrap_or_default();
+    let theirs = case["read"][key].as_str().unwrap_or_default();
     let number = |text: &str| {
         text.split_once(' ')?
             .1
@@ -161,7 +158,8 @@ fn has_lost_default(theirs: &Json, path: &str) -> bool {
 
 /// Returns what `describe` of the judge does.
 fn facts(data: &Data) -> Json {
-    let (mut facts, schema) = (json!({}), data.schema.as_ref().unwrap());
+    let mut facts = json!({});
+    let schema = data.schema.as_ref().unwrap();
     describe_schema(&mut facts, "", schema);
     describe_value(&mut facts, "value ", schema, &data.value);
     facts

@@ -131,7 +131,8 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
     };
 
     for step in list(&cases["transformations"]) {
-        let (class, settings) = (text(&step[0]), settings(&step[1]));
+        let class = text(&step[0]);
+        let settings = settings(&step[1]);
         for name in list(&step[2]).iter().map(text) {
             let record = records.get(name);
             add(
@@ -150,7 +151,8 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
         }
     }
     for step in list(&cases["predicates"]) {
-        let (class, settings) = (text(&step[0]), settings(&step[1]));
+        let class = text(&step[0]);
+        let settings = settings(&step[1]);
         for name in list(&step[2]).iter().map(text) {
             let predicates = predicate::all();
             let plugin = find(&predicates, &format!("{TRANSFORMS}predicates.{class}"));
@@ -197,7 +199,8 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
         }
     }
     for step in list(&cases["converters"]) {
-        let (class, settings) = (text(&step[0]), settings(&step[1]));
+        let class = text(&step[0]);
+        let settings = settings(&step[1]);
         let plugin = find(&converters, &format!("org.apache.kafka.connect.{class}"));
         let mut all = settings.clone();
         all.insert("converter.type".to_owned(), "header".to_owned());

@@ -9,7 +9,8 @@ impl ConfigDef {
     pub fn to_markdown(&self, others: &[&str]) -> String {
         let policy = self.policy();
         let cell = |text: &str| text.replace('|', "\\|");
-        let (mut obeyed, mut not_obeyed) = (String::new(), Vec::<(Vec<String>, String)>::new());
+        let mut obeyed = String::new();
+        let mut not_obeyed = Vec::<(Vec<String>, String)>::new();
         for name in self
             .keys
             .iter()

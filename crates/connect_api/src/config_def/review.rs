@@ -74,7 +74,8 @@ impl ConfigDef {
 
     /// Judges the settings whose keys begin with `prefix`. The verdicts have the whole keys.
     pub fn verdicts(&self, prefix: &str, settings: &Settings) -> Vec<Verdict> {
-        let (own, policy) = (with_prefix(settings, prefix), self.policy());
+        let own = with_prefix(settings, prefix);
+        let policy = self.policy();
         let mut verdicts: Vec<_> = own
             .iter()
             .map(|(key, value)| policy.judge(key, value))
@@ -95,7 +96,8 @@ impl ConfigDef {
 
 /// Returns the settings without effect, or all that are refused if there are any.
 pub fn summarize(verdicts: Vec<Verdict>) -> Result<Vec<Notice>, Refusals> {
-    let (mut notices, mut refusals) = (Vec::new(), Vec::new());
+    let mut notices = Vec::new();
+    let mut refusals = Vec::new();
     for verdict in verdicts {
         match verdict {
             Verdict::Obeyed => {}

@@ -167,10 +167,8 @@ impl Key {
         let errors = config::value_of(self, settings)
             .err()
             .map(|error| error.to_string());
-        let (value, errors) = (
-            config::understood(self, settings),
-            errors.into_iter().collect(),
-        );
+        let value = config::understood(self, settings);
+        let errors = errors.into_iter().collect();
         let recommended = self
             .recommender
             .as_ref()

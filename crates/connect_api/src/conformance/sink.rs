@@ -43,7 +43,8 @@ pub async fn check_sink(
     seed: u64,
 ) {
     let check = Check::new(plugin, settings, records);
-    let (mut random, mut durable) = (Random(seed), 0);
+    let mut random = Random(seed);
+    let mut durable = 0;
     for number in 0..=MAX_DROPPED_TASKS {
         let run = check.run(durable..check.records.len());
         let limit = random.call_timeout(number);
@@ -84,10 +85,13 @@ pub async fn check_sink_exactly_once(
     seed: u64,
 ) {
     let check = Check::new(plugin, settings, records);
-    let (mut random, mut committed, count) = (Random(seed), 0, check.records.len());
+    let mut random = Random(seed);
+    let mut committed = 0;
+    let count = check.records.len();
     for round in 1..=ZOMBIES {
         let range = committed..(count * round / (ZOMBIES + 1)).max(committed);
-        let (zombie, successor) = (check.run(range.clone()), check.run(range));
+        let zombie = check.run(range.clone());
+        let successor = check.run(range);
         check.replace(&zombie, &successor, &mut random).await;
         // The consumer group refuses the commits of a zombie, but what it calls durable must be so.
         committed = successor.durable.load(Relaxed);
@@ -160,8 +164,10 @@ impl<'a> Check<'a> {
 
     /// Freezes a task, also within a call, and starts its successor. Then both go on, and the successor may be dropped.
     async fn replace(&self, zombie: &Run<'_>, successor: &Run<'_>, random: &mut Random) {
-        let (mut old_task, mut new_task) = (self.task().await, self.task().await);
-        let (old_random, new_random) = (random.fork(), random.fork());
+        let mut old_task = self.task().await;
+        let mut new_task = self.task().await;
+        let old_random = random.fork();
+        let new_random = random.fork();
         // Each owns its task, so that its locks end with it.
         let mut old = Box::pin(async move { zombie.write(&mut *old_task, old_random).await });
         let mut new = Box::pin(async move { successor.write(&mut *new_task, new_random).await });

@@ -56,7 +56,8 @@ pub(super) struct Events {
 
 impl Events {
     pub(super) fn new(settings: &Arc<Settings>) -> Self {
-        let (flavor, prefix) = (settings.flavor.name(), settings.prefix.as_str());
+        let flavor = settings.flavor.name();
+        let prefix = settings.prefix.as_str();
         Self {
             partition: settings.partition(),
             connector: [
@@ -148,10 +149,8 @@ impl Events {
                         value: key.clone(),
                     })
                 };
-                let (to, from) = (
-                    header("__debezium.newkey", &key),
-                    header("__debezium.oldkey", &old_key),
-                );
+                let to = header("__debezium.newkey", &key);
+                let from = header("__debezium.oldkey", &old_key);
                 self.push_change(
                     database,
                     table,
@@ -179,7 +178,8 @@ impl Events {
         [before, after, source]: [Value; 3],
         header: Option<Header>,
     ) {
-        let (transaction, is_delete) = (self.count(database, Some(table.id())), after.is_null());
+        let transaction = self.count(database, Some(table.id()));
+        let is_delete = after.is_null();
         let tombstone =
             (is_delete && self.settings.tombstones).then(|| (key.clone(), header.clone()));
         self.push_row(
@@ -233,7 +233,8 @@ impl Events {
         operation: &str,
         header: Option<Header>,
     ) {
-        let ([before, after, source, transaction], [millis, micros, nanos]) = (parts, times(now()));
+        let [before, after, source, transaction] = parts;
+        let [millis, micros, nanos] = times(now());
         let fields = [
             before,
             after,
@@ -475,14 +476,10 @@ impl Schemas {
                 name(structure(value), names[1]),
             ]
         };
-        let (text, optional_text) = (
-            |name| (name, Schema::string()),
-            |name| (name, Schema::string().optional()),
-        );
-        let (time, source) = (
-            ("ts_ms", Schema::int64()),
-            ("source", flavor.source_schema()),
-        );
+        let text = |name| (name, Schema::string());
+        let optional_text = |name| (name, Schema::string().optional());
+        let time = ("ts_ms", Schema::int64());
+        let source = ("source", flavor.source_schema());
         let table = structure([text("data_collection"), ("event_count", Schema::int64())]);
         let tables = Schema::array(
             table

@@ -28,10 +28,8 @@ impl Flavor {
 
     /// Returns the schema of the field `source`.
     pub(super) fn source_schema(self) -> Schema {
-        let (text, number) = (
-            |name| (name, Schema::string()),
-            |name| (name, Schema::int64()),
-        );
+        let text = |name| (name, Schema::string());
+        let number = |name| (name, Schema::int64());
         let optional = |(name, schema): (&'static str, Schema)| (name, schema.optional());
         let mut fields = common_source_fields();
         if self == Self::Postgres {

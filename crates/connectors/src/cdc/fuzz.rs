@@ -106,10 +106,8 @@ pub fn binlog(mut data: &[u8]) {
             .expect("it has the required settings");
         Arc::new(Settings::new(&config, Flavor::Mysql).expect("they are valid"))
     });
-    let (mut log, mut widths) = (
-        Log::new(&SETTINGS, Server::default()),
-        std::collections::HashMap::new(),
-    );
+    let mut log = Log::new(&SETTINGS, Server::default());
+    let mut widths = std::collections::HashMap::new();
     while let [kind, length, rest @ ..] = data {
         let body;
         (body, data) = rest.split_at(rest.len().min((*length).into()));

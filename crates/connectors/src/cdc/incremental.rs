@@ -81,8 +81,8 @@ impl Incremental {
             .and_then(Json::as_str)
             .and_then(|list| serde_json::from_str(list).ok());
         let request = |stored: Json| {
-            let (condition, surrogate_key) =
-                (text(&stored[CONDITION]), text(&stored[SURROGATE_KEY]));
+            let condition = text(&stored[CONDITION]);
+            let surrogate_key = text(&stored[SURROGATE_KEY]);
             Some(Request {
                 table: text(&stored[ID])?,
                 condition,
@@ -135,10 +135,8 @@ impl Incremental {
             .chunk
             .as_ref()
             .is_some_and(|chunk| id.starts_with(&chunk.id));
-        let (name, report) = (
-            self.settings.name.clone(),
-            Arc::clone(&self.settings.report),
-        );
+        let name = self.settings.name.clone();
+        let report = Arc::clone(&self.settings.report);
         let refuse = |reason: &str| report.warn(format!("the signal `{id}` is ignored: {reason}"));
         let Some(data) = data else {
             refuse("its data is not JSON");
@@ -254,7 +252,8 @@ impl Incremental {
         database: &mut dyn Database,
         request: &Request,
     ) -> Result<Option<Chunk>> {
-        let (flavor, size) = (self.settings.flavor, self.settings.chunk_rows);
+        let flavor = self.settings.flavor;
+        let size = self.settings.chunk_rows;
         let missing = |what: &str| connect_api::Error::new(what);
         let id = database
             .tables()
@@ -295,7 +294,9 @@ impl Incremental {
         }
         let sql = scan.select(flavor, self.after.as_ref(), request.condition.as_deref());
         scan.begin(database, &format!("{sql} LIMIT {size}")).await?;
-        let (mut found, mut indexes, mut end) = (Vec::new(), HashMap::new(), None);
+        let mut found = Vec::new();
+        let mut indexes = HashMap::new();
+        let mut end = None;
         while let Some(row) = scan.next(database).await? {
             indexes.insert(scan.canonical_key(flavor, &row), found.len());
             end = Some(scan.key(&row));
@@ -315,7 +316,8 @@ impl Incremental {
             )
             .await?;
         }
-        let (is_open, end) = (signals.is_none(), end.filter(|_| found.len() == size));
+        let is_open = signals.is_none();
+        let end = end.filter(|_| found.len() == size);
         Ok(Some(Chunk {
             id,
             is_open,

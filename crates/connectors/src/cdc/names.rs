@@ -34,7 +34,8 @@ pub(crate) struct Patterns(Vec<AnchoredPattern>);
 impl Patterns {
     /// Reads a list with commas. `key` is the setting to blame.
     pub(crate) fn parse(key: &str, list: &str) -> Result<Self, Finding> {
-        let (mut depth, mut is_escaped) = (0_u32, false);
+        let mut depth = 0_u32;
+        let mut is_escaped = false;
         let separates = |character| {
             match (std::mem::take(&mut is_escaped), character) {
                 (true, _) => {}

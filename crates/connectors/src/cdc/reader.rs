@@ -63,7 +63,8 @@ impl Reader {
         mut offset: Option<&Document>,
         occasion: Occasion,
     ) -> Result<Self> {
-        let (mode, mut database) = (settings.snapshot_mode, database::connect(settings).await?);
+        let mode = settings.snapshot_mode;
+        let mut database = database::connect(settings).await?;
         let topic = settings
             .signal_topic
             .as_ref()
@@ -372,7 +373,9 @@ impl Reader {
                 *new = old.clone();
             }
         }
-        let (before, after, count) = (before.as_ref(), after.as_ref(), self.events.ready.len());
+        let before = before.as_ref();
+        let after = after.as_ref();
+        let count = self.events.ready.len();
         self.bytes += before.into_iter().chain(after).map(size).sum::<usize>();
         let is_signal = self.settings.signal_table.as_ref() == Some(table.id());
         // Without a key, nobody could tell that the snapshot's row is the same one.

@@ -183,7 +183,8 @@ impl Follower {
             }
             read?;
             // A topic that is shorter than before was created again.
-            let (known, ends) = (self.next.len(), replay.positions());
+            let known = self.next.len();
+            let ends = replay.positions();
             self.next.retain(|partition, next| {
                 !ends
                     .iter()

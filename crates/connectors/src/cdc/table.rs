@@ -103,7 +103,8 @@ impl Table {
                 .schema_name(&format!("{topic}.{suffix}"))
         };
         let build = |indexes: &[usize], is_key| {
-            let (mut builder, mut fields) = (Schema::structure(), Vec::new());
+            let mut builder = Schema::structure();
+            let mut fields = Vec::new();
             for index in indexes {
                 let (field, schema) = field(&description, *index, is_key, settings);
                 builder = builder.field(
@@ -176,7 +177,8 @@ impl Table {
             .extract_if(.., |index| row[*index] == Raw::Null)
         {
             if let Some(setting) = self.settings.missing_null_setting() {
-                let (id, name) = (&self.description.id, &columns[index].name);
+                let id = &self.description.id;
+                let name = &columns[index].name;
                 self.settings.report.warn(format!(
                     "a null in `{id}.{name}` becomes the column's default, unless {setting}"
                 ));
@@ -249,7 +251,8 @@ impl Table {
     }
 
     fn convert(&self, index: usize, raw: &Raw) -> Result<Value, String> {
-        let (column, modes) = (&self.description.columns[index], &self.settings.modes);
+        let column = &self.description.columns[index];
+        let modes = &self.settings.modes;
         match raw {
             Raw::Null | Raw::Absent => Ok(Value::Null),
             Raw::Unchanged => column
@@ -258,14 +261,17 @@ impl Table {
                 .ok_or_else(|| self.left_out(index)),
             Raw::Text(text) => column.kind.value(text, modes).ok_or_else(|| {
                 let shown = String::from_utf8_lossy(&text[..text.len().min(60)]);
-                let (id, name, advice) = (self.id(), &column.name, column.kind.advice());
+                let id = self.id();
+                let name = &column.name;
+                let advice = column.kind.advice();
                 format!("the value `{shown}` of `{id}.{name}` does not fit its field; {advice}")
             }),
         }
     }
 
     fn left_out(&self, index: usize) -> String {
-        let (id, name) = (self.id(), &self.description.columns[index].name);
+        let id = self.id();
+        let name = &self.description.columns[index].name;
         format!(
             "the log does not have the value of `{id}.{name}`; skip this change with event.processing.failure.handling.mode=warn, and for later ones run: {}",
             self.settings.flavor.full_rows(id)
@@ -344,7 +350,8 @@ fn field(
     is_key: bool,
     settings: &Settings,
 ) -> (Field, Schema) {
-    let (column, modes) = (&description.columns[index], &settings.modes);
+    let column = &description.columns[index];
+    let modes = &settings.modes;
     let name = format!("{}.{}", description.id, column.name);
     let mut schema = column.kind.schema(modes).with_optional(column.optional);
     let default = column
@@ -409,10 +416,8 @@ fn with_source_type(schema: Schema, column: &Column) -> Schema {
         }
         _ => (column.length.map(|length| length.to_string()), None),
     };
-    let (kind, name) = (
-        Some(column.type_name.to_uppercase()),
-        Some(column.name.clone()),
-    );
+    let kind = Some(column.type_name.to_uppercase());
+    let name = Some(column.name.clone());
     let parameters = [
         ("type", kind),
         ("length", length),

@@ -333,10 +333,8 @@ impl SourceTask for Task {
 
     fn examples(&mut self) -> Step<'_, Result<Vec<Record>>> {
         Box::pin(async {
-            let (mut database, mut events) = (
-                database::connect(&self.settings).await?,
-                Events::new(&self.settings),
-            );
+            let mut database = database::connect(&self.settings).await?;
+            let mut events = Events::new(&self.settings);
             for id in database.tables().await? {
                 let Some(description) = database.describe(&id).await? else {
                     continue;

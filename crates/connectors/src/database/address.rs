@@ -105,10 +105,8 @@ impl Address {
         };
         let Some(place) = place.strip_prefix("//") else {
             // `jdbc:postgresql:shop` is a database on this machine.
-            let (hosts, database) = (
-                vec![("localhost".to_owned(), port)],
-                decode(place.trim_start_matches('/')),
-            );
+            let hosts = vec![("localhost".to_owned(), port)];
+            let database = decode(place.trim_start_matches('/'));
             return Ok(Self {
                 dialect,
                 is_mariadb,

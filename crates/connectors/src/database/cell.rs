@@ -186,7 +186,8 @@ fn date(f: &mut impl Write, days: i64) -> Result<&'static str, fmt::Error> {
 
 fn time(f: &mut impl Write, micros: i64) -> fmt::Result {
     f.write_str(if micros < 0 { "-" } else { "" })?;
-    let (seconds, rest) = ((micros / SECOND).abs(), (micros % SECOND).abs());
+    let seconds = (micros / SECOND).abs();
+    let rest = (micros % SECOND).abs();
     write!(
         f,
         "{:02}:{:02}:{:02}",

@@ -174,8 +174,9 @@ impl RowSchema {
         columns: &[Column],
         mapping: &Mapping,
     ) -> Result<Self, Error> {
-        let (mut fields, mut positions, mut left_out) =
-            (Schema::structure(), Vec::new(), Vec::new());
+        let mut fields = Schema::structure();
+        let mut positions = Vec::new();
+        let mut left_out = Vec::new();
         for (position, column) in columns.iter().enumerate() {
             match column.schema(mapping) {
                 Some(schema) => {

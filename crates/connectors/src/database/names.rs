@@ -54,7 +54,8 @@ impl TableName {
             };
         }
         let name = parts.pop().unwrap_or_default();
-        let (mut schema, mut catalog) = (parts.pop(), parts.pop());
+        let mut schema = parts.pop();
+        let mut catalog = parts.pop();
         if dialect == Dialect::Mysql && catalog.is_none() {
             // MySQL's databases are catalogs to JDBC.
             (catalog, schema) = (schema, None);

@@ -253,10 +253,8 @@ pub(crate) fn spelling(dialect: Dialect, name: &str) -> Option<&'static str> {
 
 /// Judges one parameter.
 pub(crate) fn judge(dialect: Dialect, name: &str, value: &str) -> Verdict {
-    let (policy, name) = (
-        Parameters::of(dialect).policy(),
-        spelling(dialect, name).unwrap_or(name),
-    );
+    let policy = Parameters::of(dialect).policy();
+    let name = spelling(dialect, name).unwrap_or(name);
     policy.judge(name, value)
 }
 

@@ -128,7 +128,8 @@ impl RandomAvro {
     }
 
     pub(super) fn record(&mut self, random: &mut StdRng) -> Result<Value, String> {
-        let (nodes, counts) = (&self.nodes[..], &mut self.counts[..]);
+        let nodes = &self.nodes[..];
+        let counts = &mut self.counts[..];
         let mut generator = Generator {
             nodes,
             counts,
@@ -187,7 +188,8 @@ impl Generator<'_> {
                 "a record would have more than {MAX_RECORD_SIZE} bytes or {MAX_DEPTH} levels; lower `length` in the schema"
             ));
         }
-        let (nodes, out) = (self.nodes, &mut self.out);
+        let nodes = self.nodes;
+        let out = &mut self.out;
         match &nodes[index] {
             Node::Null => {}
             Node::Boolean(odds) => out.push(self.random.random_bool(*odds).into()),

@@ -38,7 +38,8 @@ fn outcome(item: &Value) -> Result<Outcome> {
     let action = item.as_object().and_then(|item| item.iter().next());
     let (operation, result) =
         action.map_or(("", &Value::Null), |(name, result)| (name.as_str(), result));
-    let (status, error) = (result["status"].as_u64().unwrap_or(0), &result["error"]);
+    let status = result["status"].as_u64().unwrap_or(0);
+    let error = &result["error"];
     let kind = error["type"].as_str().unwrap_or_default();
     let reason = || {
         let reasons = [error, &error["caused_by"]].map(|error| error["reason"].as_str());

@@ -81,10 +81,8 @@ impl Task {
         let mut client = endpoint::client(config, TLS_PREFIX, &PROXY)?;
         client.connect_timeout = config.millis("connection.timeout.ms").unwrap_or_default();
         client.timeout = config.millis("read.timeout.ms");
-        let (indexes, password) = (
-            Indexes::new(config)?,
-            endpoint::secret(config, "connection.password"),
-        );
+        let indexes = Indexes::new(config)?;
+        let password = endpoint::secret(config, "connection.password");
         let skips = ["warn", "ignore"]
             .iter()
             .any(|it| choice::is(config, "behavior.on.malformed.documents", it));
@@ -330,7 +328,9 @@ impl Task {
         mut actions: &[(usize, String)],
         reply: &mut SinkReply,
     ) -> Result<u64> {
-        let (mut max_actions, mut superseded, mut dropped) = (self.max_actions, Vec::new(), 0);
+        let mut max_actions = self.max_actions;
+        let mut superseded = Vec::new();
+        let mut dropped = 0;
         while !actions.is_empty() {
             let sizes = actions
                 .iter()
@@ -434,8 +434,8 @@ impl SinkTask for Task {
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         Box::pin(async move {
-            let (mut reply, mut actions) =
-                (SinkReply::default(), Vec::with_capacity(records.len()));
+            let mut reply = SinkReply::default();
+            let mut actions = Vec::with_capacity(records.len());
             let mut dropped = 0;
             self.check_indexes().await?;
             for (position, record) in records.iter().enumerate() {

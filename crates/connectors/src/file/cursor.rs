@@ -113,10 +113,12 @@ impl Cursor {
         let is_finished =
             is_superseded || limits.last_line_delay.is_some_and(|delay| quiet >= delay);
         let (encoding, mark) = Encoding::detect(&read_at(&file, 0, 3)?);
-        let (position, mut chunk) = (self.position.max(mark as u64), limits.bytes);
+        let position = self.position.max(mark as u64);
+        let mut chunk = limits.bytes;
         let (lines, is_all, length) = loop {
             let bytes = read_at(&file, position, chunk)?;
-            let (is_all, length) = (bytes.len() < chunk, bytes.len());
+            let is_all = bytes.len() < chunk;
+            let length = bytes.len();
             let lines = cut(bytes.into(), encoding, limits.lines, is_all && is_finished);
             if is_all || !lines.texts.is_empty() {
                 break (lines, is_all, length);

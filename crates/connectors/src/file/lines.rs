@@ -122,7 +122,8 @@ pub(super) struct Lines {
 /// Returns the whole lines at the beginning of a buffer, at most `most`. With `is_end`, the rest is a line, too.
 pub(super) fn cut(buffer: Bytes, encoding: Encoding, most: usize, is_end: bool) -> Lines {
     let buffer = Arc::new(buffer);
-    let (mut texts, mut length) = (Vec::new(), 0);
+    let mut texts = Vec::new();
+    let mut length = 0;
     while texts.len() < most {
         let Some((end, width)) = encoding.line_end(&buffer, length) else {
             break;

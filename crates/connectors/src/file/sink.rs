@@ -35,7 +35,8 @@ impl Task {
         let Some(name) = &self.name else {
             return Ok(());
         };
-        let (path, old) = (name.clone(), self.file.clone());
+        let path = name.clone();
+        let old = self.file.clone();
         let open = spawn_blocking(move || {
             old.as_deref().map_or(Ok(()), File::sync_data)?;
             OpenOptions::new()

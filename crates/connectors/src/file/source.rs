@@ -118,7 +118,8 @@ impl Task {
         }
         let room = usize::try_from(room.0).unwrap_or(usize::MAX);
         for _ in 0..MAX_EMPTY_READS {
-            let (input, place) = (self.input.clone(), self.place.clone());
+            let input = self.input.clone();
+            let place = self.place.clone();
             let limits = Limits {
                 bytes: room.clamp(4 << 10, CHUNK),
                 lines: self.max_lines,

@@ -93,7 +93,8 @@ impl Session {
         path: &str,
         body: String,
     ) -> Result<Response> {
-        let (body, mut may_renew) = (bytes::Bytes::from(body), true);
+        let body = bytes::Bytes::from(body);
+        let mut may_renew = true;
         loop {
             let authorization = format!("Bearer {}", self.access_token().await?);
             let request = self

@@ -56,7 +56,8 @@ pub(super) fn check_length(name: &str, max_bytes: usize) -> Result<()> {
     if name.len() <= max_bytes {
         return Ok(());
     }
-    let (start, length) = (&name[..name.floor_char_boundary(40)], name.len());
+    let start = &name[..name.floor_char_boundary(40)];
+    let length = name.len();
     Err(Error::new(format!(
         "the name `{start}…` has {length} bytes, but at most {max_bytes} are allowed"
     )))

@@ -122,7 +122,8 @@ impl SinkTask for Task {
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         Box::pin(async move {
-            let (mut reply, mut changes) = (SinkReply::default(), Vec::new());
+            let mut reply = SinkReply::default();
+            let mut changes = Vec::new();
             for (index, record) in records.iter().enumerate() {
                 match Change::new(record, self.mode, self.depth) {
                     Ok(change) => changes.push((index, change)),

@@ -63,7 +63,8 @@ impl Change {
         parts
             .iter()
             .try_for_each(|part| names::check_length(part, MAX_KEY_BYTES))?;
-        let (path, depth) = (parts.join("/"), depth + parts.len());
+        let path = parts.join("/");
+        let depth = depth + parts.len();
         check(value, depth)?;
         let encode = |view| json::text(|json| json::write(json, view, &scalar));
         let node = match json::members(value).filter(|_| mode == Mode::Update) {

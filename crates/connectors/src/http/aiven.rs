@@ -169,10 +169,8 @@ fn translate(config: &Config) -> Result<Settings> {
             "is set; choose http.authorization.type=static",
         ));
     }
-    let (headers, timeout) = (
-        headers.join(SEPARATOR),
-        (config.int("http.timeout") * 1000).to_string(),
-    );
+    let headers = headers.join(SEPARATOR);
+    let timeout = (config.int("http.timeout") * 1000).to_string();
     let exact = |key: &str, default| given.get(key).map_or(default, String::as_str);
     let mut own = vec![
         ("http.api.url", config.string("http.url")),

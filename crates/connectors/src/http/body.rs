@@ -29,7 +29,8 @@ impl Format {
                 text.split(config.string("regex.separator")).collect()
             })
         };
-        let (patterns, mut replacements) = (list("regex.patterns"), list("regex.replacements"));
+        let patterns = list("regex.patterns");
+        let mut replacements = list("regex.replacements");
         if replacements.is_empty() && patterns.len() == 1 {
             replacements.push("");
         }

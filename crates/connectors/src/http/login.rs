@@ -68,10 +68,8 @@ impl Login {
                 None => Ok(Self::None),
             };
         }
-        let (id, secret) = (
-            required("oauth2.client.id")?,
-            endpoint::secret(config, "oauth2.client.secret"),
-        );
+        let id = required("oauth2.client.id")?;
+        let secret = endpoint::secret(config, "oauth2.client.secret");
         let is_in_header = choice::is(config, mode_key, "header");
         let authentication = if is_in_header {
             Authentication::Basic

@@ -34,10 +34,8 @@ impl Reporter {
                 .unwrap_or_default(),
         };
         settings.extend(config.with_prefix("reporter.producer."));
-        let (result_topic, error_topic) = (
-            topic("reporter.result.topic.name"),
-            topic("reporter.error.topic.name"),
-        );
+        let result_topic = topic("reporter.result.topic.name");
+        let error_topic = topic("reporter.error.topic.name");
         let topics = result_topic
             .iter()
             .chain(&error_topic)

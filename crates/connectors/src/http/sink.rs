@@ -142,7 +142,8 @@ impl Task {
 
     /// Returns the body for the first record and those behind it that can share its request, and their number.
     fn batch(&self, records: &[SinkRecord], path: &str, first: Vec<u8>) -> (Vec<u8>, usize) {
-        let (mut bytes, mut parts) = (first.len(), vec![first]);
+        let mut bytes = first.len();
+        let mut parts = vec![first];
         let next = records[1..]
             .iter()
             .take_while(|it| it.at == records[0].at && !it.record.value.value.is_null());

@@ -167,10 +167,8 @@ impl Task {
 
     /// Looks for the last record. Returns a position if the entity must go back to it.
     async fn check_history(&mut self, index: usize, page: &Page) -> Result<Option<Position>> {
-        let (entity, mode) = (
-            &self.entities[index],
-            self.config.lowercase("mainstem.history.check"),
-        );
+        let entity = &self.entities[index];
+        let mode = self.config.lowercase("mainstem.history.check");
         let is_strict = mode == "fail";
         let is_due = is_strict
             || mode == "warn"
@@ -226,7 +224,8 @@ impl Task {
         } else {
             self.interval()
         };
-        let (entity, count) = (&mut self.entities[index], batch.items.len());
+        let entity = &mut self.entities[index];
+        let count = batch.items.len();
         if count == 0 && batch.end != entity.position {
             self.positions
                 .insert(entity.partition.clone(), batch.end.to_offset());
@@ -248,10 +247,8 @@ impl Task {
             } else {
                 Data::schemaless(value)
             };
-            let (record, offset) = (
-                Record::new(topic.as_str(), value),
-                (number == count).then(|| entity.position.to_offset()),
-            );
+            let record = Record::new(topic.as_str(), value);
+            let offset = (number == count).then(|| entity.position.to_offset());
             self.queue.push_back((
                 SourceRecord {
                     record,

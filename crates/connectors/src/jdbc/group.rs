@@ -46,8 +46,9 @@ impl Group {
         if self.shape.change != Change::Upsert {
             return vec![self.rows.len()];
         }
-        let (mut last_places, mut lengths, mut start) =
-            (HashMap::with_capacity(self.rows.len()), Vec::new(), 0);
+        let mut last_places = HashMap::with_capacity(self.rows.len());
+        let mut lengths = Vec::new();
+        let mut start = 0;
         for (place, row) in self.rows.iter().enumerate() {
             if last_places
                 .insert(self.key(row), place)

@@ -332,11 +332,10 @@ impl Rules {
         event: Option<ChangeEvent<'a>>,
         place: &'a Coordinates,
     ) -> Result<Row<'a>, Reason> {
-        let (key, value) = (record.record.key.view(), record.record.value.view());
-        let (operation, is_event) = (
-            event.map(|event| event.operation),
-            event.is_some() || self.is_debezium,
-        );
+        let key = record.record.key.view();
+        let value = record.record.value.view();
+        let operation = event.map(|event| event.operation);
+        let is_event = event.is_some() || self.is_debezium;
         let refuse = |text: &str| Reason::Record(text.to_owned());
         let row = |change, keys, others| Row {
             table,
@@ -557,10 +556,8 @@ impl<'a> Row<'a> {
         let fields = || self.keys.iter().chain(&self.others);
         // Fields mostly have the order of the columns, so a wide table needs no search for each of them.
         let mut rest = table.columns.iter();
-        let (mut columns, mut missing) = (
-            Vec::with_capacity(self.keys.len() + self.others.len()),
-            Vec::new(),
-        );
+        let mut columns = Vec::with_capacity(self.keys.len() + self.others.len());
+        let mut missing = Vec::new();
         for field in fields() {
             let next = rest
                 .as_slice()
@@ -631,7 +628,8 @@ impl<'a> Row<'a> {
             parameters.rotate_left(keys.len());
         }
         let shape = || {
-            let (keys, others) = (names(keys), names(others));
+            let keys = names(keys);
+            let others = names(others);
             let has_other_key = matches!(self.change, Change::Upsert | Change::InsertOnce)
                 && table.is_unique(&keys)
                 && table.has_other_key(&keys, &others);

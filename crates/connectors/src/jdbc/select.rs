@@ -215,8 +215,9 @@ impl Select {
         let column = self.leading_column();
         self.after(&mut builder, last);
         builder.add(|place| format!("{column} <= {place}"), newest);
-        let (from, conditions, suffix) =
-            (self.from(), builder.conditions(), without_end(&self.suffix));
+        let from = self.from();
+        let conditions = builder.conditions();
+        let suffix = without_end(&self.suffix);
         let sql = format!(
             "SELECT MAX(time_) FROM (SELECT {column} AS time_ FROM {from}{conditions} ORDER BY {column} {suffix}) AS times_"
         );
@@ -228,7 +229,8 @@ impl Select {
 
     /// Reads the two rows with the greatest values up to this one.
     pub(crate) fn last_two_up_to(&self, value: Cell) -> Statement {
-        let (column, place) = (self.leading_column(), placeholder(self.quoting.dialect, 1));
+        let column = self.leading_column();
+        let place = placeholder(self.quoting.dialect, 1);
         Statement {
             sql: format!(
                 "SELECT * FROM {} WHERE {column} <= {place} ORDER BY {column} DESC LIMIT 2",

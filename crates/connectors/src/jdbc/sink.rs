@@ -119,10 +119,8 @@ impl Connector for SinkConnector {
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
-        let (rules, place) = (
-            &self.settings.rules,
-            Coordinates::new(record, self.settings.rules.key_mode),
-        );
+        let rules = &self.settings.rules;
+        let place = Coordinates::new(record, self.settings.rules.key_mode);
         let Ok(table) = rules.table(&record.record.topic) else {
             return Vec::new();
         };
@@ -331,7 +329,9 @@ impl Task {
         database: &mut dyn Database,
         batch: &[&SinkRecord],
     ) -> Result<(), Failure> {
-        let (mut parts, mut compared, mut changes) = (vec![batch], BTreeSet::new(), 0);
+        let mut parts = vec![batch];
+        let mut compared = BTreeSet::new();
+        let mut changes = 0;
         while let Some(part) = parts.pop() {
             let Plan {
                 mut groups,
@@ -461,8 +461,10 @@ impl Task {
         database: &mut dyn Database,
         batch: &[&'a SinkRecord],
     ) -> Result<Plan<'a>, Failure> {
-        let (mut refused, mut skipped) = (Vec::new(), 0);
-        let (mut groups, rules) = (Vec::<Group>::new(), Arc::clone(&self.settings.rules));
+        let mut refused = Vec::new();
+        let mut skipped = 0;
+        let mut groups = Vec::<Group>::new();
+        let rules = Arc::clone(&self.settings.rules);
         let mut names: BTreeMap<&str, TableName> = BTreeMap::new();
         for record in batch {
             let topic = &*record.record.topic;
@@ -474,10 +476,8 @@ impl Task {
                         .map_err(|reason| Failure::Settings(reason.to_string()))?,
                 ),
             };
-            let (coordinates, value) = (
-                Coordinates::new(record, rules.key_mode),
-                record.record.value.view(),
-            );
+            let coordinates = Coordinates::new(record, rules.key_mode);
+            let value = record.record.value.view();
             let is_event = ChangeEvent::of(value).is_some();
             if (value.value.is_null() || is_event) && !self.tables.contains_key(table) {
                 self.tables.extend(

@@ -36,7 +36,8 @@ pub(super) fn statements(
         } else {
             vec![group.rows.len()]
         };
-        let (shape, mut rows) = (&group.shape, group.rows.into_iter());
+        let shape = &group.shape;
+        let mut rows = group.rows.into_iter();
         let arrays = tables.and_then(|tables| element_types(shape, tables));
         let arrays = arrays.map(|arrays| (shape.array_statement(quoting, &arrays), arrays));
         let single = shape.statement(quoting, 1);
@@ -101,7 +102,8 @@ fn as_arrays(sql: &str, arrays: &[ElementType], rows: Vec<Row>, writes: &mut Vec
 
 fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<Write>) {
     let columns = shape.columns().count();
-    let (mut rows, mut last_count) = (rows.into_iter(), 0);
+    let mut rows = rows.into_iter();
+    let mut last_count = 0;
     while rows.len() > 0 {
         let limit = if shape.takes_several() {
             rows_at_once(quoting.dialect, rows.len(), columns)

@@ -91,10 +91,8 @@ impl StoredRow {
     }
 
     pub(crate) fn of_bookmark(quoting: Quoting, bookmark: &str) -> Option<Self> {
-        let (parts, text) = (
-            serde_json::from_str::<Json>(bookmark).ok()?,
-            |json: &Json| json.as_str().map(str::to_owned),
-        );
+        let parts = serde_json::from_str::<Json>(bookmark).ok()?;
+        let text = |json: &Json| json.as_str().map(str::to_owned);
         let table = TableName {
             catalog: text(&parts[0]),
             schema: text(&parts[1]),

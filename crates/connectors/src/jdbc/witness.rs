@@ -151,7 +151,8 @@ impl Witness {
         else {
             return None;
         };
-        let (values, is_mutable) = ([last, previous], is_mutable != 0);
+        let values = [last, previous];
+        let is_mutable = is_mutable != 0;
         (*offset.get("incrementing")? == position).then_some(Self {
             position,
             epoch,
@@ -179,11 +180,10 @@ impl Witness {
 
     /// Compares this witness with what is at its position now. Also returns the witness to keep.
     pub(crate) fn compare(self, found: Self) -> (Verdict, Self) {
-        let (has_row, has_appeared) = (found.number == self.position, found.number > self.number);
-        let (is_new_epoch, is_comparable) = (
-            found.epoch != self.epoch,
-            found.columns == self.columns && self.columns != 0,
-        );
+        let has_row = found.number == self.position;
+        let has_appeared = found.number > self.number;
+        let is_new_epoch = found.epoch != self.epoch;
+        let is_comparable = found.columns == self.columns && self.columns != 0;
         let [last_differs, previous_differs] =
             [0, 1].map(|index| found.values[index] != self.values[index]);
         let is_updated = has_row && !has_appeared && is_comparable && last_differs;

@@ -107,7 +107,8 @@ impl Shape {
     }
 
     fn insert(&self, quoting: Quoting, rows: &str) -> String {
-        let (table, columns) = (quoting.table(&self.table), quoting.list(self.columns()));
+        let table = quoting.table(&self.table);
+        let columns = quoting.list(self.columns());
         format!(
             "INSERT INTO {table} ({columns}) {rows}{}",
             self.on_conflict(quoting)
@@ -123,11 +124,10 @@ impl Shape {
         if quoting.dialect != Dialect::Mysql || !self.has_other_key {
             return None;
         }
-        let (table, count) = (
-            quoting.table(&self.table),
-            self.keys.len() + self.others.len(),
-        );
-        let (keys, others) = (0..self.keys.len(), self.keys.len()..count);
+        let table = quoting.table(&self.table);
+        let count = self.keys.len() + self.others.len();
+        let keys = 0..self.keys.len();
+        let others = self.keys.len()..count;
         let names = quoting.list(self.columns());
         let same: Vec<_> = self
             .keys
@@ -518,7 +518,8 @@ mod tests {
 
     #[test]
     fn tables_are_made_from_schemas() {
-        let (id, name) = (Schema::string(), Schema::decimal(2).optional());
+        let id = Schema::string();
+        let name = Schema::decimal(2).optional();
         let columns = [
             NewColumn {
                 name: "id",

@@ -31,7 +31,8 @@ pub(super) fn while_copying(
     let of_topics = source
         .iter()
         .filter(|acl| acl.pattern.resource_type == AclResourceType::Topic);
-    let (mut copies, mut names) = (BTreeSet::new(), topics.iter().copied().collect_set());
+    let mut copies = BTreeSet::new();
+    let mut names = topics.iter().copied().collect_set();
     for acl in of_topics
         .clone()
         .filter(|acl| acl.pattern.pattern_type == PatternType::Literal)

@@ -91,10 +91,8 @@ impl Task {
     }
 
     async fn connect(&mut self) -> Result<Clients> {
-        let (source, target) = (
-            clusters::admin(&self.config, Side::Source).await?,
-            clusters::target(&self.config).await?,
-        );
+        let source = clusters::admin(&self.config, Side::Source).await?;
+        let target = clusters::target(&self.config).await?;
         let topic = self.policy.checkpoints_topic();
         clusters::create_internal(
             &target,
@@ -154,7 +152,8 @@ impl Task {
         read.await
             .map_err(|error| failure("read the offset syncs", error))?;
 
-        let (mut changed, mut untranslated) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut untranslated = Vec::new();
         for (group, offsets) in committed {
             let offsets = match offsets {
                 Ok(offsets) => offsets.committed,
@@ -248,7 +247,8 @@ impl Task {
     }
 
     async fn round(&mut self, clients: &mut Clients) -> Result<Vec<SourceRecord>> {
-        let (topic, mut records) = (self.policy.checkpoints_topic(), Vec::new());
+        let topic = self.policy.checkpoints_topic();
+        let mut records = Vec::new();
         if self.commit.is_due() {
             self.commit(&clients.target).await?;
         }

@@ -106,7 +106,8 @@ struct Report {
 
 impl Report {
     fn add(&mut self, severity: Severity, name: &str, message: &str) -> &mut Finding {
-        let (name, message) = (name.to_owned(), message.to_owned());
+        let name = name.to_owned();
+        let message = message.to_owned();
         self.findings.push_mut(Finding {
             area: self.area,
             severity,
@@ -165,10 +166,8 @@ impl Comparison {
         let [records, checkpoints, ..] = &flow.connectors[..] else {
             return Err(Error::new("the flow has no connectors"));
         };
-        let (config, checkpoints) = (
-            settings::source().parse(records)?,
-            settings::checkpoint().parse(checkpoints)?,
-        );
+        let config = settings::source().parse(records)?;
+        let checkpoints = settings::checkpoint().parse(checkpoints)?;
         let topics = Topics::connect(&config).await?;
         let source = LogReader::connect(&config, Side::Source).await?;
         let target = LogReader::connect(&config, Side::Target).await?;

@@ -185,10 +185,8 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
     let plugins = plugins();
     let defines = |definition: &ConfigDef, key: &str| definition.get(key).is_some();
     let connector = |index: usize| {
-        let (class, definition) = (
-            &plugins[index].connector.class,
-            &plugins[index].connector.definition,
-        );
+        let class = &plugins[index].connector.class;
+        let definition = &plugins[index].connector.definition;
         let mut settings = own.clone();
         // The first connector gets the settings that none defines, so that each is judged once.
         settings.retain(|key, _| {

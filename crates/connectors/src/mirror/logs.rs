@@ -195,7 +195,8 @@ impl LogReader {
             .assign(starts, End::Latest)
             .await
             .map_err(|error| self.failure(error))?;
-        let (mut remaining, mut last_batch) = (starts.len(), Instant::now());
+        let mut remaining = starts.len();
+        let mut last_batch = Instant::now();
         while remaining > 0 && !consumer.is_finished() {
             if last_batch.elapsed() > READ_TIMEOUT {
                 return Err(Error::retriable(format!(

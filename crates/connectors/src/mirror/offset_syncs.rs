@@ -66,7 +66,8 @@ impl OffsetSyncs {
         remote: &TopicPartition,
         records: &[WrittenRecord],
     ) -> Result<()> {
-        let (runs, mut due) = (self.runs.entry(at.clone()).or_default(), Vec::new());
+        let runs = self.runs.entry(at.clone()).or_default();
+        let mut due = Vec::new();
         for record in records.iter().filter(|record| record.at == *remote) {
             let upstream = record
                 .source_offset
@@ -125,12 +126,14 @@ impl OffsetSyncs {
         let Some(producer) = &self.producer else {
             return Ok(());
         };
-        let ([key, value], first) = (records::offset_sync(at, run), run.first.to_be_bytes());
+        let [key, value] = records::offset_sync(at, run);
+        let first = run.first.to_be_bytes();
         let headers = [producer::Header {
             key: RUN_START,
             value: Some(&first),
         }];
-        let (key, value) = (Some(&key[..]), Some(&value[..]));
+        let key = Some(&key[..]);
+        let value = Some(&value[..]);
         let record = producer::Record {
             topic: &self.topic,
             partition: Some(0),

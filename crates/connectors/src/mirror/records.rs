@@ -32,8 +32,10 @@ pub(super) fn offset_sync(at: &TopicPartition, run: Run) -> [Vec<u8>; 2] {
 }
 
 pub(super) fn read_offset_sync(record: &ConsumedRecord) -> Option<(TopicPartition, Run)> {
-    let (mut key, mut value) = (record.key.clone()?, record.value.clone()?);
-    let (last, downstream_last) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
+    let mut key = record.key.clone()?;
+    let mut value = record.value.clone()?;
+    let last = value.try_get_i64().ok()?;
+    let downstream_last = value.try_get_i64().ok()?;
     let header = record.headers.iter().find(|header| header.key == RUN_START);
     let first = header
         .and_then(|header| header.value.clone()?.try_get_i64().ok())
@@ -66,7 +68,8 @@ pub(super) fn checkpoint(
     at: &TopicPartition,
     checkpoint: &Checkpoint,
 ) -> SourceRecord {
-    let (mut key, mut value) = (Vec::new(), VERSION.to_be_bytes().to_vec());
+    let mut key = Vec::new();
+    let mut value = VERSION.to_be_bytes().to_vec();
     put_string(&mut key, group);
     put_partition(&mut key, at);
     value.put_i64(checkpoint.upstream);
@@ -83,12 +86,14 @@ pub(super) fn checkpoint(
 pub(super) fn read_checkpoint(
     record: &ConsumedRecord,
 ) -> Option<(String, TopicPartition, Checkpoint)> {
-    let (mut key, mut value) = (record.key.clone()?, record.value.clone()?);
+    let mut key = record.key.clone()?;
+    let mut value = record.value.clone()?;
     value
         .try_get_i16()
         .ok()
         .filter(|version| *version == VERSION)?;
-    let (upstream, downstream) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
+    let upstream = value.try_get_i64().ok()?;
+    let downstream = value.try_get_i64().ok()?;
     Some((
         string(&mut key)?,
         partition(&mut key)?,
@@ -101,7 +106,8 @@ pub(super) fn read_checkpoint(
 }
 
 pub(super) fn heartbeat(topic: &str, source: &str, target: &str, now_ms: i64) -> SourceRecord {
-    let (mut key, mut value) = (Vec::new(), VERSION.to_be_bytes().to_vec());
+    let mut key = Vec::new();
+    let mut value = VERSION.to_be_bytes().to_vec();
     put_string(&mut key, source);
     put_string(&mut key, target);
     value.put_i64(now_ms);

@@ -98,7 +98,8 @@ impl Task {
     async fn connect(&mut self) -> Result<Connection> {
         let settings = clusters::settings(&self.config, Side::Source, ClientType::Consumer)?;
         // An aborted record would become a visible one in the target.
-        let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Fail);
+        let isolation = IsolationLevel::ReadCommitted;
+        let on_out_of_range = OnOutOfRange::Fail;
         let (cluster, config) = kafka::consumer(
             &settings,
             consumer::Config {
@@ -178,7 +179,8 @@ impl Task {
 
     /// Notes the ids of the topics, and returns the partitions for which they are new.
     fn identify(&mut self, now: &Snapshot) -> BTreeSet<TopicPartition> {
-        let (mut changed, mut missing) = (BTreeSet::new(), BTreeSet::new());
+        let mut changed = BTreeSet::new();
+        let mut missing = BTreeSet::new();
         for (at, partition) in &mut self.partitions {
             let Some(log) = now.source.get(at) else {
                 missing.insert(&at.topic);
@@ -346,7 +348,8 @@ impl Task {
         records: &mut Vec<SourceRecord>,
     ) -> Result<(), Interruption> {
         self.observe(connection)?;
-        let (mut timeout, mut bytes) = (POLL_TIMEOUT, 0);
+        let mut timeout = POLL_TIMEOUT;
+        let mut bytes = 0;
         while let Some(batch) = self.fetch(connection, timeout).await? {
             let partition = self
                 .partitions
@@ -381,7 +384,8 @@ impl Task {
         if self.reported_lag.0.elapsed() < LAG_REPORT_INTERVAL {
             return;
         }
-        let (partitions, lag) = (self.partitions.len(), self.lag());
+        let partitions = self.partitions.len();
+        let lag = self.lag();
         match lag {
             None => tracing::warn!(partitions, lag = "unknown", "a cluster does not respond"),
             Some(_) if lag == self.reported_lag.1 => {}

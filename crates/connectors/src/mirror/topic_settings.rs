@@ -91,7 +91,8 @@ impl Rules {
     ) -> Vec<(String, String)> {
         let copied = self.copied(source, target);
         let lacking = |entry: &ConfigEntry| {
-            let (key, value) = (entry.name.as_str(), entry.value.as_deref()?);
+            let key = entry.name.as_str();
+            let value = entry.value.as_deref()?;
             let present = value_of(target, key);
             let is_lacking = if copied
                 .iter()

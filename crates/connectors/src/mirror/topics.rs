@@ -41,10 +41,8 @@ pub(super) struct Topics {
 
 impl Topics {
     pub(super) async fn connect(config: &Config) -> Result<Self> {
-        let (source, target) = (
-            clusters::admin(config, Side::Source).await?,
-            clusters::target(config).await?,
-        );
+        let source = clusters::admin(config, Side::Source).await?;
+        let target = clusters::target(config).await?;
         let policy = ReplicationPolicy::new(config);
         if policy.keeps_names && clusters::cluster_id(&source) == clusters::cluster_id(&target) {
             let message = "has the id of the target, so each record would be copied to its own topic without end";
@@ -75,12 +73,11 @@ impl Topics {
         let mut wanted = list(&self.source, "list the topics of the source").await?;
         wanted.retain(|topic| self.is_copied(&topic.name));
         let there = partition_counts(&self.target, "list the topics of the target").await?;
-        let (mut ready, mut problems) = (PartitionCounts::new(), Vec::new());
+        let mut ready = PartitionCounts::new();
+        let mut problems = Vec::new();
         for topic in wanted {
-            let (remote, count) = (
-                self.policy.remote_topic(&topic.name),
-                partition_count(&topic),
-            );
+            let remote = self.policy.remote_topic(&topic.name);
+            let count = partition_count(&topic);
             let existing = there.get(&remote).copied();
             let is_running = known.get(&*topic.name).is_some_and(|count| *count > 0);
             let prepared = match existing {
@@ -165,11 +162,10 @@ impl Topics {
 
     /// Changes the settings that differ, one by one, so that one that the target refuses does not hold up the others.
     pub(super) async fn copy_settings(&self, topic: &str) -> Result<()> {
-        let (remote, mut result) = (self.policy.remote_topic(topic), Ok(()));
-        let (wanted, present) = (
-            settings(&self.source, topic).await?,
-            settings(&self.target, &remote).await?,
-        );
+        let remote = self.policy.remote_topic(topic);
+        let mut result = Ok(());
+        let wanted = settings(&self.source, topic).await?;
+        let present = settings(&self.target, &remote).await?;
         for change in self.rules.while_copying(&wanted, &present) {
             let is_needed = self.policy.is_move && protects_records(&change.0);
             match self.alter(&remote, change).await {
@@ -245,10 +241,8 @@ pub(super) async fn all_acls(admin: &Admin, what: &str) -> Result<Option<Vec<Acl
 }
 
 pub(super) async fn settings(admin: &Admin, topic: &str) -> Result<Vec<ConfigEntry>> {
-    let (resource, deadline) = (
-        [Resource::Topic(topic.to_owned())],
-        Instant::now() + PROPAGATION_TIMEOUT,
-    );
+    let resource = [Resource::Topic(topic.to_owned())];
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
     loop {
         match admin
             .describe_configs(&resource, &DescribeConfigsOptions::default())

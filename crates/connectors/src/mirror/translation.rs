@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn without_gaps_the_last_sync_translates_every_offset() {
-        let (mut tracker, mut runs) = (RunTracker::default(), Runs::default());
+        let mut tracker = RunTracker::default();
+        let mut runs = Runs::default();
         (10..1000).for_each(|offset| assert_eq!(tracker.record(offset, offset - 7, 100), None));
         runs.add(tracker.take(0).unwrap());
         assert_eq!(
@@ -131,8 +132,10 @@ mod tests {
         for seed in 0..20 {
             let mut random = StdRng::seed_from_u64(seed);
             let source: Vec<i64> = (0..3000).filter(|_| random.random_ratio(9, 10)).collect();
-            let (mut tracker, mut runs, mut target, mut next) =
-                (RunTracker::default(), Runs::default(), Vec::new(), 0);
+            let mut tracker = RunTracker::default();
+            let mut runs = Runs::default();
+            let mut target = Vec::new();
+            let mut next = 0;
             while let Some(&upstream) = source.get(next) {
                 match random.random_range(0..200) {
                     0 => {

@@ -335,8 +335,9 @@ impl Client {
         let mut candidates: Vec<String> =
             uri.hosts.iter().map(|host| uri::with_port(host)).collect();
         candidates.extend_from_slice(&self.members);
-        let (mut known, mut reasons, mut handshakes) =
-            (Vec::new(), Vec::new(), FuturesUnordered::new());
+        let mut known = Vec::new();
+        let mut reasons = Vec::new();
+        let mut handshakes = FuturesUnordered::new();
         let mut best = None::<(usize, Connection)>;
         loop {
             for address in candidates.drain(..) {

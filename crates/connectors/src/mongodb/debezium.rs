@@ -175,7 +175,8 @@ fn scope(config: &Config) -> Result<Namespace> {
 }
 
 fn stream_options(config: &Config) -> Document {
-    let (mut options, mode) = (Document::default(), config.lowercase("capture.mode"));
+    let mut options = Document::default();
+    let mode = config.lowercase("capture.mode");
     if mode.contains("update_full") {
         let looks_up = config.lowercase("capture.mode.full.update.type") == "lookup";
         options.set(

@@ -30,7 +30,8 @@ impl LastSchema {
 impl Naming {
     /// Returns a struct that fits all these documents. An empty `name` is none.
     pub(super) fn structure(self, name: &str, documents: &[&Document]) -> Result<Schema> {
-        let (mut fields, mut indexes) = (Vec::<(&str, Vec<&Bson>)>::new(), HashMap::new());
+        let mut fields = Vec::<(&str, Vec<&Bson>)>::new();
+        let mut indexes = HashMap::new();
         for (field, value) in documents.iter().flat_map(|document| &document.0) {
             let index = *indexes.entry(field.as_str()).or_insert(fields.len());
             match fields.get_mut(index) {

@@ -218,7 +218,8 @@ impl Task {
         }
         self.check_ids(records).await?;
         while let Some(batch) = self.pending.batches.front_mut() {
-            let (topic, namespace) = (Arc::clone(&batch.topic), Arc::clone(&batch.namespace));
+            let topic = Arc::clone(&batch.topic);
+            let namespace = Arc::clone(&batch.namespace);
             collections::prepare(&mut self.client, &namespace, &topic.config).await?;
             let mut request = batch
                 .request()

@@ -199,7 +199,8 @@ pub(super) fn definition() -> ConfigDef {
 }
 
 pub(super) fn task(config: &Config) -> Result<Task> {
-    let (client, mode) = (settings::client(config)?, config.lowercase("startup.mode"));
+    let client = settings::client(config)?;
+    let mode = config.lowercase("startup.mode");
     let scope = Namespace::new(config.string("database"), config.string("collection"));
     if scope.database.is_empty() && !scope.collection.is_empty() {
         return Err(invalid("collection", &"it needs `database`"));

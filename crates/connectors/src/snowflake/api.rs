@@ -223,10 +223,8 @@ impl Api {
         if self.binary_format.is_some() {
             return Ok(self.binary_format);
         }
-        let (path, body) = (
-            format!("/v2/streaming{}:pipe-info", self.pipe(table)),
-            json!({"generate_new_token": false}),
-        );
+        let path = format!("/v2/streaming{}:pipe-info", self.pipe(table));
+        let body = json!({"generate_new_token": false});
         let response = service::unless_outage(
             "Snowflake",
             self.streaming(Method::POST, &path, "application/json", body.to_string())
@@ -485,14 +483,12 @@ impl Api {
             )
             .await?;
         // Certificates are not valid for names with underscores.
-        let (host, scheme) = (
-            host.replace('_', "-"),
-            if self.account.is_https() {
-                "https"
-            } else {
-                "http"
-            },
-        );
+        let host = host.replace('_', "-");
+        let scheme = if self.account.is_https() {
+            "https"
+        } else {
+            "http"
+        };
         let url = Url::parse(&format!("{scheme}://{host}"))
             .map_err(|_| refusal(URL, "is not the address of a Snowflake account".to_owned()))?;
         let scope = self.role.as_ref().map_or_else(
@@ -552,11 +548,9 @@ impl Api {
                 format!("is refused: {}", service::describe(&response)),
             ));
         }
-        let (user, fingerprint, reason) = (
-            &self.user,
-            self.key.fingerprint(),
-            service::describe(&response),
-        );
+        let user = &self.user;
+        let fingerprint = self.key.fingerprint();
+        let reason = service::describe(&response);
         Err(refusal(
             KEY,
             format!(

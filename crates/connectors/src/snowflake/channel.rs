@@ -160,10 +160,8 @@ impl Channel {
             .take_while(|row| row.offset < end)
             .map(|row| row.line.len());
         let count = service::leading(sizes, self.max_request_bytes);
-        let (first, last) = (
-            self.queue.front()?.offset,
-            self.queue.get(count.checked_sub(1)?)?.offset,
-        );
+        let first = self.queue.front()?.offset;
+        let last = self.queue.get(count.checked_sub(1)?)?.offset;
         let lines: String = self
             .queue
             .iter()

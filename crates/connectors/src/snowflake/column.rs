@@ -72,7 +72,8 @@ impl ColumnType {
 
     /// Returns `None` if the value does not fit.
     pub(super) fn fit(self, view: View<'_>) -> Option<Form> {
-        let (value, unchanged_if) = (view.value, |fits: bool| fits.then_some(Form::Unchanged));
+        let value = view.value;
+        let unchanged_if = |fits: bool| fits.then_some(Form::Unchanged);
         let text = || {
             json::iso_text(value)
                 .ok()

@@ -21,7 +21,8 @@ impl Refusals {
         known: i64,
         committed: Option<i64>,
     ) -> Result<()> {
-        let (name, table) = (&channel.name, names::quote(&channel.table));
+        let name = &channel.name;
+        let table = names::quote(&channel.table);
         let message = match committed {
             Some(committed) => {
                 let message = format!(
@@ -55,11 +56,9 @@ impl Refusals {
             .or_else(|| status.committed.as_ref()?.refused_rows);
         let count = status.refused_rows.saturating_sub(known.unwrap_or(0));
         if count > 0 {
-            let (name, last_error, quoted) = (
-                &channel.name,
-                &status.last_error,
-                names::quote(&channel.table),
-            );
+            let name = &channel.name;
+            let last_error = &status.last_error;
+            let quoted = names::quote(&channel.table);
             let place = if table.is_some_and(|table| table.has_error_logging) {
                 format!("`SELECT * FROM ERROR_TABLE({quoted})` shows them")
             } else {

@@ -234,8 +234,8 @@ impl Task {
                 channel.next_rows(self.rejected.get(at).copied().unwrap_or(i64::MAX))
             {
                 // Without a response, nobody knows what has arrived. The channel is then opened again.
-                let (continuation, last) =
-                    (channel.continuation.take().unwrap_or_default(), rows.last);
+                let continuation = channel.continuation.take().unwrap_or_default();
+                let last = rows.last;
                 match self.api.append(channel, &continuation, rows).await? {
                     Append::Accepted(next) => channel.accepted(next, last, Instant::now()),
                     Append::Throttled(error) => {
@@ -297,10 +297,8 @@ impl Task {
     }
 
     fn queue(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
-        let (mut reply, now_ms) = (
-            SinkReply::default(),
-            jiff::Timestamp::now().as_millisecond(),
-        );
+        let mut reply = SinkReply::default();
+        let now_ms = jiff::Timestamp::now().as_millisecond();
         for (index, record) in records.iter().enumerate() {
             let Some(channel) = self
                 .channels

@@ -19,10 +19,8 @@ pub(super) struct OffsetToken {
 impl OffsetToken {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(5, ':');
-        let (offset, refused_rows) = (
-            parts.next()?.parse().ok()?,
-            parts.next().map(str::parse).transpose().ok()?,
-        );
+        let offset = parts.next()?.parse().ok()?;
+        let refused_rows = parts.next().map(str::parse).transpose().ok()?;
         let checksum = parts
             .next()
             .filter(|part| !part.is_empty())

@@ -188,13 +188,11 @@ async fn a_user_who_may_not_call_unnest_writes_lists_of_values() {
     create(&database, "text").await;
     let rights = "CREATE ROLE no_arrays LOGIN PASSWORD 'x'; GRANT ALL ON many TO no_arrays; REVOKE EXECUTE ON FUNCTION unnest(anyarray) FROM PUBLIC";
     database.run(rights).await;
-    let (login, records) = (
-        [
-            ("connection.user", "no_arrays"),
-            ("connection.password", "x"),
-        ],
-        records(&["a".into()]),
-    );
+    let login = [
+        ("connection.user", "no_arrays"),
+        ("connection.password", "x"),
+    ];
+    let records = records(&["a".into()]);
     let (rejected, rows) = write(&database, "many", &login, &records).await;
     assert_eq!((rejected.len(), rows.len()), (0, records.len()));
     assert!(!has_used_arrays(&database).await);

@@ -257,7 +257,8 @@ impl Capture {
 
     /// Waits for a loss with this text, and returns a task that has accepted it.
     async fn accept_loss(mut self, settings: &Settings, text: &str) -> Self {
-        let (error, mut accepted) = (self.failure().await, AcceptedLosses::default());
+        let error = self.failure().await;
+        let mut accepted = AcceptedLosses::default();
         assert!(error.to_string().contains(text), "{error}");
         accepted.insert(error.loss_id().unwrap());
         Self::accepting(settings, &self.offsets, &accepted).await

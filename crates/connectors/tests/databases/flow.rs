@@ -85,10 +85,8 @@ async fn a_misspelled_mask_of_a_table_without_rows_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn the_manuals_example_copies_rows() {
-    let (from, to) = (
-        Database::new(Which::Postgres).await,
-        Database::new(Which::Sqlite).await,
-    );
+    let from = Database::new(Which::Postgres).await;
+    let to = Database::new(Which::Sqlite).await;
     from.run(
         "CREATE TABLE users (id serial primary key, name text, email text, joined timestamptz default now())",
     )

@@ -43,7 +43,8 @@ async fn write_events(
     writer: u64,
     writing: Arc<AtomicBool>,
 ) -> u32 {
-    let (mut number, mut unclear) = (0, 0);
+    let mut number = 0;
+    let mut unclear = 0;
     while writing.load(Ordering::Relaxed) {
         let Some(mut client) = Client::connect(server, &database).await else {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -93,9 +94,12 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
     let settings = divide(&settings(&database, &more), 1).await.remove(0);
     let striking = tokio::spawn(strike(server, 3, Duration::from_millis(1_500)));
 
-    let (mut stored, mut seen) = (SourceOffsets::new(), Vec::new());
+    let mut stored = SourceOffsets::new();
+    let mut seen = Vec::new();
     let mut task = source_task(&settings, &stored).await;
-    let (mut replaced, mut done, mut quiet) = (false, false, Instant::now());
+    let mut replaced = false;
+    let mut done = false;
+    let mut quiet = Instant::now();
     while !done || quiet.elapsed() < Duration::from_secs(3) {
         // A busy machine needs longer for as many rows. Some of them may have come twice.
         if striking.is_finished() && !done && seen.len() > 300 {

@@ -24,10 +24,8 @@ async fn select(database: &Database, url: &str, expression: &str) -> String {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn the_target_server_type_chooses_among_hosts() {
     let database = Database::new(Which::Postgres).await;
-    let (primary, standby) = (
-        format!("127.0.0.1:{}", POSTGRES.port),
-        format!("127.0.0.1:{}", STANDBY.port),
-    );
+    let primary = format!("127.0.0.1:{}", POSTGRES.port);
+    let standby = format!("127.0.0.1:{}", STANDBY.port);
     for (hosts, parameters, expected) in [
         (
             format!("{standby},{primary}"),

@@ -85,7 +85,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polls until there are so many records.
 pub(crate) async fn poll(task: &mut dyn SourceTask, count: usize) -> Vec<SourceRecord> {
-    let (mut records, deadline) = (Vec::new(), Instant::now() + TIMEOUT);
+    let mut records = Vec::new();
+    let deadline = Instant::now() + TIMEOUT;
     while records.len() < count {
         assert!(
             Instant::now() < deadline,

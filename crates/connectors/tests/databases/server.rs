@@ -89,7 +89,8 @@ impl Server {
 
     /// In transaction mode, the reset does at once what a busy pool does sooner or later.
     fn start_pooler(&self, mode: &str) -> u16 {
-        let (port, folder) = (testkit::free_port(), self.file("pooler"));
+        let port = testkit::free_port();
+        let folder = self.file("pooler");
         fs::create_dir(&folder).unwrap();
         fs::write(
             folder.join("users"),
@@ -171,11 +172,9 @@ impl Server {
             params.distinguished_name.push(DnType::CommonName, name);
             CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
         };
-        let (issuer, stranger, key) = (
-            authority("issuer"),
-            authority("stranger"),
-            KeyPair::generate().unwrap(),
-        );
+        let issuer = authority("issuer");
+        let stranger = authority("stranger");
+        let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(vec!["localhost".to_owned()])
             .unwrap()
             .signed_by(&key, &issuer)

@@ -233,10 +233,8 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
             .await;
         let mut task = source(&settings, &stored).await;
         if expected.is_none() {
-            let (error, mut accepted) = (
-                task.poll(ByteCount::mib(1)).await.unwrap_err(),
-                AcceptedLosses::default(),
-            );
+            let error = task.poll(ByteCount::mib(1)).await.unwrap_err();
+            let mut accepted = AcceptedLosses::default();
             accepted.insert(error.loss_id().unwrap());
             task.accept_losses(&accepted);
             task.start(&stored).await.unwrap();
@@ -254,10 +252,8 @@ test_on!(Postgres, Mariadb, Sqlite: only_numbers_that_are_given_out_again_are_a_
 
 #[tokio::test]
 async fn the_counter_of_sqlite_is_found_in_any_case() {
-    let (database, create) = (
-        Database::new(Which::Sqlite).await,
-        "CREATE TABLE outbox (Id integer PRIMARY KEY AUTOINCREMENT, n int)",
-    );
+    let database = Database::new(Which::Sqlite).await;
+    let create = "CREATE TABLE outbox (Id integer PRIMARY KEY AUTOINCREMENT, n int)";
     database
         .run(&format!(
             "{create}; INSERT INTO outbox (n) VALUES (1), (2), (3)"
@@ -920,7 +916,8 @@ async fn tls(which: Which, cases: &[(&str, &str, bool)]) {
         unreachable!("it is on a server")
     };
     for (host, options, expected) in cases {
-        let (issuer, stranger) = (server.file(ISSUER), server.file(STRANGER));
+        let issuer = server.file(ISSUER);
+        let stranger = server.file(STRANGER);
         let options = options
             .replace("ISSUER", issuer.to_str().unwrap())
             .replace("STRANGER", stranger.to_str().unwrap());

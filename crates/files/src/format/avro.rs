@@ -106,8 +106,9 @@ impl AvroReader {
         if read_array(&mut source)? != *MAGIC {
             return Err(invalid("the file is no Avro container file"));
         }
-        let (mut schema, mut codec, mut entries) =
-            (String::new(), "null".to_owned(), 0..MAX_HEADER_ENTRIES);
+        let mut schema = String::new();
+        let mut codec = "null".to_owned();
+        let mut entries = 0..MAX_HEADER_ENTRIES;
         while let count @ (..=-1 | 1..) = read_long(&mut source)? {
             if count < 0 {
                 read_long(&mut source)?;
@@ -196,9 +197,12 @@ impl Block {
         max_memory: usize,
     ) -> Result<Self, Fault> {
         // A value can take no bytes in a file, so values are counted.
-        let (max_values, max_record_values) =
-            (Avro::max_values(&bytes), max_memory / size_of::<Value>());
-        let (mut decoded, mut at, mut end, mut total) = (Vec::new(), 0, 0, 0);
+        let max_values = Avro::max_values(&bytes);
+        let max_record_values = max_memory / size_of::<Value>();
+        let mut decoded = Vec::new();
+        let mut at = 0;
+        let mut end = 0;
+        let mut total = 0;
         for _ in 0..count {
             let limit = max_record_values.min(max_values - total);
             let (record, values) = avro.read_next(&bytes, &mut end, limit).map_err(|error| {
@@ -445,10 +449,8 @@ mod tests {
     /// Decodes arrays of nulls with these lengths, each with so many bytes behind it.
     fn decode(lengths: &[i64], padding: usize, count: u64) -> (Avro, Result<Block, Fault>) {
         let schema = r#"{"type":"record","name":"r","fields":[{"name":"a","type":{"type":"array","items":"null"}},{"name":"b","type":"bytes"}]}"#;
-        let (avro, mut bytes) = (
-            Avro::parse(schema, [], Style::default()).unwrap(),
-            Vec::new(),
-        );
+        let avro = Avro::parse(schema, [], Style::default()).unwrap();
+        let mut bytes = Vec::new();
         for length in lengths {
             write_long(*length, &mut bytes);
             write_long(0, &mut bytes);

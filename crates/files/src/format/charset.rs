@@ -162,7 +162,8 @@ impl Decoder {
                 raw.drain(..raw.len() / 4 * 4);
             }
             Self::Standard { decoder, is_jis } => {
-                let (mut rest, mut text) = (&raw[..], String::with_capacity(16 << 10));
+                let mut rest = &raw[..];
+                let mut text = String::with_capacity(16 << 10);
                 loop {
                     text.clear();
                     let (result, length) =

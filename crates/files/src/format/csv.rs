@@ -133,7 +133,8 @@ impl CsvReader {
     }
 
     fn is_skipped(&self, row: &[u8]) -> bool {
-        let (cells, input) = (self.cells.len(), &self.text.input);
+        let cells = self.cells.len();
+        let input = &self.text.input;
         if row
             .first()
             .is_some_and(|first| Some(*first) == self.options.comment)
@@ -169,7 +170,8 @@ impl CsvReader {
 
     fn split(&mut self) -> Result<Option<Row>, Fault> {
         loop {
-            let (rest, is_final) = (self.text.rest(), self.text.is_final());
+            let rest = self.text.rest();
+            let is_final = self.text.is_final();
             let mut split = match rest.first() {
                 None => Split::NeedsMore,
                 Some(first) if Some(*first) == self.options.comment => Split::Malformed(0),
@@ -254,7 +256,8 @@ impl CsvReader {
             ));
         }
         let text = str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| NOT_UTF8)?;
-        let (dialect, expected) = (self.dialect(), layout.targets.len());
+        let dialect = self.dialect();
+        let expected = layout.targets.len();
         if !self
             .cells
             .get(expected..)
@@ -267,10 +270,8 @@ impl CsvReader {
                 self.options.names.skipped_lines
             ));
         }
-        let (fields, mut values) = (
-            layout.schema.fields().expect("a layout has a struct"),
-            layout.blank.clone(),
-        );
+        let fields = layout.schema.fields().expect("a layout has a struct");
+        let mut values = layout.blank.clone();
         for (cell, target) in self.cells.iter().zip(&layout.targets) {
             let Some(field) = target.map(|index| &fields[index]) else {
                 continue;

@@ -80,7 +80,8 @@ pub fn orc(bytes: &[u8]) {
 
 /// Returns a reader that has surveyed its file.
 pub(crate) fn open(format: &ReadFormat, input: Input) -> Result<Box<dyn Reader>, Fault> {
-    let (mut reader, mut survey) = (format.open(input)?, json::Survey::default());
+    let mut reader = format.open(input)?;
+    let mut survey = json::Survey::default();
     while !reader.survey(&mut survey, std::time::Instant::now())? {}
     Ok(reader)
 }

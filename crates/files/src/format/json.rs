@@ -96,7 +96,8 @@ impl JsonReader {
     }
 
     fn record(&mut self, length: usize) -> Result<Data, String> {
-        let (text, inference) = (&self.frames.text, &mut self.inference);
+        let text = &self.frames.text;
+        let inference = &mut self.inference;
         let json = str::from_utf8(&text.rest()[..length]).map_err(|_| NOT_UTF8)?;
         let parse = |is_exact| value::parse(json, &text.window, is_exact);
         let typed = |value: &Value, schema: Arc<Schema>, dates: &Dates| {

@@ -45,7 +45,8 @@ impl TextInput {
         } else {
             Codec::detect(&input)?
         };
-        let (mut source, mut raw) = (codec::open(&input, codec)?, Vec::new());
+        let mut source = codec::open(&input, codec)?;
+        let mut raw = Vec::new();
         source
             .by_ref()
             .take(magic::HEAD_SIZE)
@@ -56,7 +57,8 @@ impl TextInput {
         let (charset, mark) = charset.detect(&raw);
         raw.drain(..mark);
         let start = (codec.is_none() && charset == Charset::Utf8).then_some(mark as u64);
-        let (window, fault) = (Arc::default(), None);
+        let window = Arc::default();
+        let fault = None;
         let mut text = Self {
             input,
             source,

@@ -68,7 +68,8 @@ struct Rewrite {
 
 impl Rewrite {
     fn add_partition(&mut self, table: &mut Table, files: Files) -> Result<()> {
-        let (partition, layout) = (files[0].partition.clone(), &self.data_layout);
+        let partition = files[0].partition.clone();
+        let layout = &self.data_layout;
         let (data, delete_files): (Files, Files) = files
             .into_iter()
             .partition(|file| file.content == Content::Data);
@@ -79,10 +80,8 @@ impl Rewrite {
             return Ok(());
         }
         let mut deletes = scan::deletes(table, &delete_files)?;
-        let (inputs, mut output) = (
-            choose(&data, &deletes, layout.target_size),
-            OpenFile::new(layout, partition.clone()),
-        );
+        let inputs = choose(&data, &deletes, layout.target_size);
+        let mut output = OpenFile::new(layout, partition.clone());
         let (sparse, mut whole): (Files, Files) = inputs
             .iter()
             .cloned()
@@ -117,10 +116,8 @@ impl Rewrite {
 
     /// Gives up if an input is gone, or if there are new deletes, whose rows would come back. `seen` has the files that it began with.
     fn commit(&self, table: &mut Table, seen: &[Arc<ContentFile>]) -> Result<()> {
-        let (id, seen) = (
-            snapshot::new_id(),
-            seen.iter().map(|file| file.path.as_str()).collect_set(),
-        );
+        let id = snapshot::new_id();
+        let seen = seen.iter().map(|file| file.path.as_str()).collect_set();
         for _ in 0..ATTEMPTS {
             let live = table.live_files()?;
             let paths = live.iter().map(|file| file.path.as_str()).collect_set();
@@ -158,7 +155,8 @@ impl Rewrite {
 
 /// Returns the data files that become one.
 fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Files {
-    let (mut sparse, mut tiers) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut sparse = Vec::new();
+    let mut tiers = BTreeMap::<_, Vec<_>>::new();
     for file in files {
         if deletes
             .get(&file.path)
@@ -176,7 +174,8 @@ fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Fi
         .into_values()
         .filter(|tier| tier.len() >= MIN_FILES)
         .flatten();
-    let (mut chosen, mut size) = (Vec::new(), 0);
+    let mut chosen = Vec::new();
+    let mut size = 0;
     for file in small.chain(sparse).take(MAX_FILES) {
         if size >= target_size {
             break;

@@ -30,7 +30,8 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
         identifier_ids: Vec::new(),
     };
     let mut columns = evolution.create(row).map_err(Error::new)?;
-    let (mut id_names, mut field_ids) = (options.id_columns.clone(), Vec::new());
+    let mut id_names = options.id_columns.clone();
+    let mut field_ids = Vec::new();
     if id_names.is_empty() && plan.has_upserts {
         id_names.extend(members(key).map(|(name, _)| name.to_string()));
         // Debezium's key of a document has `_id` as `id`.

@@ -170,7 +170,9 @@ impl Layout {
         (rows, bounds): (i64, &[Bounds]),
         bytes: &mut dyn Read,
     ) -> Result<ContentFile> {
-        let (content, format, partition) = (self.content, PARQUET.to_owned(), partition.clone());
+        let content = self.content;
+        let format = PARQUET.to_owned();
+        let partition = partition.clone();
         let path = table.new_path(
             "data",
             "",
@@ -374,7 +376,8 @@ struct Shredder<'a> {
 
 impl Shredder<'_> {
     fn column(&mut self, column: &Column, value: &Value, parent: Levels) -> Result<()> {
-        let (kind, first) = (&column.kind, self.leaf);
+        let kind = &column.kind;
+        let first = self.leaf;
         let levels = Levels {
             definition: parent.definition + i16::from(!column.is_required),
             ..parent

@@ -17,10 +17,8 @@ const MAX_DELETED_ORPHANS: usize = 1000;
 const EXPIRED_RATIO: usize = 8;
 
 pub(super) fn expire_snapshots(table: &mut Table, now_ms: i64) -> Result<()> {
-    let (mut ids, count) = (
-        table.metadata().expired(now_ms),
-        table.metadata().snapshots.len(),
-    );
+    let mut ids = table.metadata().expired(now_ms);
+    let count = table.metadata().snapshots.len();
     ids.truncate(MAX_EXPIRED_SNAPSHOTS);
     if ids.len() < (count / EXPIRED_RATIO).clamp(1, MAX_EXPIRED_SNAPSHOTS) || !owns_files(table) {
         return Ok(());
@@ -47,7 +45,8 @@ pub(super) fn delete_orphans(table: &Table, now_ms: i64) -> Result<()> {
     if !owns_files(table) {
         return Ok(());
     }
-    let (marker, mut old) = (table.file_marker(), Vec::new());
+    let marker = table.file_marker();
+    let mut old = Vec::new();
     for folder in ["data", "metadata"].map(|kind| table.folder(kind)) {
         table.version.storage.list(&folder, &mut |path, entry| {
             if path.contains(&marker) && entry.modified_ms < now_ms - ORPHAN_AGE_MS {

@@ -241,7 +241,8 @@ impl Index {
         id_columns: &[Column],
         deletes: &scan::Deletes,
     ) -> Result<()> {
-        let (mut chunk, mut memory) = (Vec::new(), 0);
+        let mut chunk = Vec::new();
+        let mut memory = 0;
         scan::rows(
             table,
             &self.files[&file],

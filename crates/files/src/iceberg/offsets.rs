@@ -107,10 +107,8 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn new(metadata: &Metadata, branch: &str, assignment: &Assignment) -> Result<Self> {
-        let (key, truncation) = (
-            format!("{}/{branch}", assignment.key),
-            assignment.truncation,
-        );
+        let key = format!("{}/{branch}", assignment.key);
+        let truncation = assignment.truncation;
         let stored = Position::read(metadata, &key)?;
         let overtaken = stored
             .zip(truncation)
@@ -224,10 +222,8 @@ impl Assignment {
 
     /// Notes what a table has. If it once had more, this plans a rewind and returns its offset.
     pub(super) fn observe(&mut self, table: &str, cursor: Option<&Cursor>) -> Option<i64> {
-        let (table, position) = (
-            crc32(table.as_bytes()),
-            cursor.and_then(|it| it.pending.or(it.stored)),
-        );
+        let table = crc32(table.as_bytes());
+        let position = cursor.and_then(|it| it.pending.or(it.stored));
         let earlier = self.written.remove(&table);
         self.written
             .extend(position.map(|position| (table, position.first..position.next)));

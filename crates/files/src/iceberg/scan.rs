@@ -48,7 +48,8 @@ pub(super) fn rows(
         .filter(|at| !is_stored(ids[*at]))
         .filter_map(constant)
         .collect();
-    let (mut deleted, mut position) = (deletes.get(&file.path).into_iter().flatten().peekable(), 0);
+    let mut deleted = deletes.get(&file.path).into_iter().flatten().peekable();
+    let mut position = 0;
     read_all(&input, &mut reader, &mut |data| {
         if deleted.next_if(|next| **next == position).is_none() {
             let mut row = project_struct(data.value, &message, columns)

@@ -232,7 +232,8 @@ impl Sink {
 
     /// Seeks behind `last`, and back with the next call, since another table may lack the records in between.
     fn compare(&mut self, records: &[SinkRecord], index: usize, last: Fingerprint) -> SinkReply {
-        let (mut reply, at) = (self.reply(records, index), &records[index].at);
+        let mut reply = self.reply(records, index);
+        let at = &records[index].at;
         let assignment = self
             .assignments
             .get_mut(at)

@@ -83,7 +83,8 @@ impl Draft<'_> {
             file: file.clone(),
         };
         let mut entries: Vec<_> = self.added.iter().map(added).collect();
-        let (earlier, mut manifests) = (table.manifests()?, Vec::new());
+        let earlier = table.manifests()?;
+        let mut manifests = Vec::new();
         // Entries of version 3 have fields that a rewrite would lose.
         let merged = if self.merges_manifests && table.metadata().version == 2 {
             mergeable(&earlier)

@@ -74,16 +74,15 @@ impl SourceColumns {
         position: Option<LogPosition>,
         report: &dyn Fn(&str, &str) -> Result<()>,
     ) -> Result<()> {
-        let (columns, is_late) = (
-            describe(schema),
-            position.is_some() && position < self.position,
-        );
+        let columns = describe(schema);
+        let is_late = position.is_some() && position < self.position;
         let (old, new) = if is_late {
             (&columns, &self.columns)
         } else {
             (&self.columns, &columns)
         };
-        let (added, removed) = (difference(new, old), difference(old, new));
+        let added = difference(new, old);
+        let removed = difference(old, new);
         for column in added.iter().filter(|_| !old.is_empty()) {
             let drops = self
                 .dropped
@@ -119,7 +118,8 @@ impl SourceColumns {
 fn describe(schema: &Schema) -> Vec<Json> {
     let mut columns = Vec::new();
     for field in schema.fields().into_iter().flatten() {
-        let (name, schema) = (field.name.as_str(), &*field.schema);
+        let name = field.name.as_str();
+        let schema = &*field.schema;
         let kind = schema.name().unwrap_or(schema.kind().name());
         columns.push(json!({ "name": name, "type": kind, "filled": !schema.is_optional() || schema.default().is_some() }));
     }

@@ -36,8 +36,10 @@ pub(super) fn merge(
     if candidates.len() < 2 {
         return Ok(None);
     }
-    let (mut writer, mut spool) = (layout.writer()?, tempfile::tempfile()?);
-    let (mut bounds, mut rows) = (layout.empty_bounds(), 0);
+    let mut writer = layout.writer()?;
+    let mut spool = tempfile::tempfile()?;
+    let mut bounds = layout.empty_bounds();
+    let mut rows = 0;
     for file in &candidates {
         let Some(own) =
             decode_details(&file.details).and_then(|metrics| layout.bounds_of(&metrics))
@@ -70,7 +72,8 @@ pub(super) fn merge(
 
 /// Returns the inputs of a fitting size that this sink has written, with their metrics.
 fn with_details(table: &mut Table, inputs: &[Arc<ContentFile>]) -> Result<Vec<ContentFile>> {
-    let (marker, mut found) = (table.file_marker(), Vec::new());
+    let marker = table.file_marker();
+    let mut found = Vec::new();
     let fitting = Vec::from_iter(
         inputs
             .iter()

@@ -143,7 +143,8 @@ impl Storage {
 
     /// Writes a file that appears whole, and returns its size.
     pub(super) fn write(&self, uri: &str, content: &mut dyn Read) -> Result<i64> {
-        let ((store, path), mut counted) = (self.resolve(uri)?, Read::take(content, u64::MAX));
+        let (store, path) = self.resolve(uri)?;
+        let mut counted = Read::take(content, u64::MAX);
         if store.has_atomic_writes() {
             store.write(&path, &mut counted)?;
         } else {

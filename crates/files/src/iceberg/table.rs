@@ -105,7 +105,8 @@ impl Table {
 
     /// Names a file as the Java library does, with a UUID in the middle. Some table buckets refuse other names.
     pub(super) fn new_path(&self, kind: &str, prefix: &str, suffix: &str) -> String {
-        let (marker, random) = (self.file_marker(), uuid::Uuid::new_v4().to_string());
+        let marker = self.file_marker();
+        let random = uuid::Uuid::new_v4().to_string();
         format!(
             "{}/{prefix}{marker}{}{suffix}",
             self.folder(kind),
@@ -131,7 +132,8 @@ impl Table {
     }
 
     pub(super) fn live_entries(&self, manifest: &Manifest) -> Result<Vec<Entry>> {
-        let (spec, mut entries) = (self.metadata().spec(manifest.spec_id)?, Vec::new());
+        let spec = self.metadata().spec(manifest.spec_id)?;
+        let mut entries = Vec::new();
         self.version
             .storage
             .read_avro(&manifest.path, &mut |record| {
@@ -169,7 +171,8 @@ impl Table {
 
     /// Returns the files of the newest snapshot, without their details.
     pub(super) fn live_files(&mut self) -> Result<Vec<Arc<ContentFile>>> {
-        let (manifests, mut files) = (self.manifests()?, Vec::new());
+        let manifests = self.manifests()?;
+        let mut files = Vec::new();
         self.files
             .retain(|path, _| manifests.iter().any(|manifest| manifest.path == *path));
         for manifest in &manifests {

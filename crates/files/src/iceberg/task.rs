@@ -133,10 +133,8 @@ impl SinkTask for Task {
     }
 
     fn assigned<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<Offsets>> {
-        let (connector, mut added) = (
-            self.settings.get("name").map_or("", String::as_str),
-            Vec::new(),
-        );
+        let connector = self.settings.get("name").map_or("", String::as_str);
+        let mut added = Vec::new();
         for at in partitions {
             let identity = self.identities.get(&*at.topic).cloned().unwrap_or_default();
             added.push((
@@ -159,7 +157,8 @@ impl SinkTask for Task {
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
-        let (records, fingerprints) = (records.to_vec(), std::mem::take(&mut self.fingerprints));
+        let records = records.to_vec();
+        let fingerprints = std::mem::take(&mut self.fingerprints);
         Box::pin(
             self.state
                 .run(move |state| state.sink.put(&state.plan, &records, &fingerprints)),

@@ -10,7 +10,8 @@ pub(crate) fn rows(settings: &Settings) -> Vec<Vec<Value>> {
     let Some(mut table) = Table::load(&plan.catalog, &plan.tables[0], "main").unwrap() else {
         return Vec::new();
     };
-    let (files, mut rows) = (table.live_files().unwrap(), Vec::new());
+    let files = table.live_files().unwrap();
+    let mut rows = Vec::new();
     let deletes = scan::deletes(&table, &files).unwrap();
     for file in files.iter().filter(|file| file.content == Content::Data) {
         let mut keep = |_: i64, row: Vec<Value>| {

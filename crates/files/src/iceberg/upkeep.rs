@@ -19,7 +19,8 @@ pub(super) struct Upkeep {
 
 impl Upkeep {
     pub(super) fn run(&mut self, table: &mut Table, overrides: &Settings, deadline: Instant) {
-        let (now_ms, sequence) = (now_ms(), table.metadata().counter("last-sequence-number"));
+        let now_ms = now_ms();
+        let sequence = table.metadata().counter("last-sequence-number");
         if now_ms < self.due_ms {
             return;
         }

@@ -296,7 +296,8 @@ impl Writer {
                 )));
             }
         }
-        let (name, head) = (&self.table.name, self.table.head()?.map(|head| head.id));
+        let name = &self.table.name;
+        let head = self.table.head()?.map(|head| head.id);
         for stored in self.cursors.values().filter_map(|cursor| cursor.stored) {
             let Some([before, after]) = self.table.metadata().gap_around(head, stored.sequence)
             else {
@@ -316,7 +317,8 @@ impl Writer {
     fn propose(&mut self, plan: &Plan) -> Result<()> {
         self.complete_updates(plan)?;
         self.batch.upload(&self.table)?;
-        let (mut added, mut removed) = (self.batch.uploaded.clone(), Vec::new());
+        let mut added = self.batch.uploaded.clone();
+        let mut removed = Vec::new();
         if let Some(upserts) = &mut self.upserts {
             check_version(&self.table)?;
             let layout = Layout::new(
@@ -353,10 +355,8 @@ impl Writer {
                 cursor.stored.insert(position).sequence = sequence;
             }
         }
-        let (id, files) = (
-            std::mem::replace(&mut self.snapshot_id, snapshot::new_id()),
-            std::mem::take(&mut self.batch.uploaded),
-        );
+        let id = std::mem::replace(&mut self.snapshot_id, snapshot::new_id());
+        let files = std::mem::take(&mut self.batch.uploaded);
         self.upserts
             .as_mut()
             .map_or(Ok(()), |upserts| upserts.finish(id, &files))
@@ -366,7 +366,8 @@ impl Writer {
 /// Returns the columns by which upserts find their rows.
 pub(super) fn id_columns(table: &Table, plan: &Plan) -> Result<Ids> {
     check_version(table)?;
-    let (metadata, names) = (table.metadata(), &plan.options(&table.name).id_columns);
+    let metadata = table.metadata();
+    let names = &plan.options(&table.name).id_columns;
     let field_id = |name: &String| {
         metadata
             .schema

@@ -138,10 +138,8 @@ impl Writers {
 
     /// Gives upkeep to the tables that have waited longest.
     pub(super) fn run_upkeep(&mut self, plan: &Plan) {
-        let (mut writers, deadline) = (
-            Vec::from_iter(self.open.values_mut()),
-            Instant::now() + UPKEEP_TIME,
-        );
+        let mut writers = Vec::from_iter(self.open.values_mut());
+        let deadline = Instant::now() + UPKEEP_TIME;
         writers.cold_sort_by_key(|writer| writer.upkeep.due_ms);
         for writer in writers
             .into_iter()

@@ -161,8 +161,9 @@ impl CommitLog {
             self.next_offset = Some(next_offset);
             return Ok(Outcome::Committed);
         }
-        let (path, before, mut success) =
-            (self.path(self.sequence), self.sequence, Outcome::Committed);
+        let path = self.path(self.sequence);
+        let before = self.sequence;
+        let mut success = Outcome::Committed;
         if before > 0 && if_found(store.stat(&self.path(before - 1)))?.is_none() {
             let listing = Listing::read(store, &self.folder)?;
             match listing.last {

@@ -228,7 +228,8 @@ impl Partition {
         (self.closed, self.closed_end, self.is_committing) = (Vec::new(), 0, false);
         self.floor = self.log.next_offset.expect("the log has a commit");
         self.max_timestamp = self.max_timestamp.max(self.log.max_timestamp.unwrap_or(0));
-        let (at, offset) = (&self.at, self.floor);
+        let at = &self.at;
+        let offset = self.floor;
         let warning = match outcome {
             Outcome::Committed => return Ok(()),
             Outcome::CommittedToEmptyLog => emptied(at, offset),
@@ -391,7 +392,9 @@ fn offset_in_names(
     plan: &Plan,
     first: &SinkRecord,
 ) -> Result<(i64, Option<i64>)> {
-    let (delimiter, mut next, mut modified_ms) = (&plan.file_delimiter, 0, None);
+    let delimiter = &plan.file_delimiter;
+    let mut next = 0;
+    let mut modified_ms = None;
     let prefix = format!(
         "{}{delimiter}{}{delimiter}",
         first.at.topic, first.at.partition

@@ -263,10 +263,8 @@ impl Plan {
         {
             return Err(refusal(key, "must have no slash"));
         }
-        let (topics, logs) = (
-            root.join(config.string("topics.dir")),
-            root.join(config.string("logs.dir")),
-        );
+        let topics = root.join(config.string("topics.dir"));
+        let logs = root.join(config.string("logs.dir"));
         if topics == logs {
             return Err(refusal("logs.dir", "must not be topics.dir"));
         }

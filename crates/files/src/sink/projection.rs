@@ -19,7 +19,8 @@ pub(super) fn project(
     data: &Data,
     current: Option<&Arc<Schema>>,
 ) -> Option<Value> {
-    let (schema, current) = (data.schema.as_ref()?, current?);
+    let schema = data.schema.as_ref()?;
+    let current = current?;
     let is_projected = match compatibility {
         Compatibility::None => false,
         Compatibility::Backward => schema.version()? < current.version()?,

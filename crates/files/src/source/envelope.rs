@@ -94,10 +94,8 @@ impl Envelope {
     }
 
     pub(super) fn headers(&self, root: &Location, entry: &Entry) -> Vec<Header> {
-        let (name, parent) = (
-            entry.name(),
-            entry.path.rsplit('/').nth(1).unwrap_or_default(),
-        );
+        let name = entry.name();
+        let parent = entry.path.rsplit('/').nth(1).unwrap_or_default();
         let string = |text: &str| Data::new(Schema::string(), text);
         let mut headers = vec![
             ("file.name", string(name)),

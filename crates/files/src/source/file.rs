@@ -77,10 +77,8 @@ impl OpenFile {
             Some(reader) => reader,
             None => {
                 self.input.max_memory = plan.max_memory;
-                let (mut reader, records) = (
-                    plan.format_of(&self.input)?.open(self.input.clone())?,
-                    self.progress.records,
-                );
+                let mut reader = plan.format_of(&self.input)?.open(self.input.clone())?;
+                let records = self.progress.records;
                 self.behind = if records > 0 {
                     records - reader.skip(records, self.progress.bookmark)
                 } else {

@@ -524,9 +524,8 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         .iter()
         .map(|name| column_type(name))
         .collect::<Result<_>>()?;
-    let (names, numbered) = (config.list(&delimited("header_names")).to_vec(), |number| {
-        format!("column_{number}")
-    });
+    let names = config.list(&delimited("header_names")).to_vec();
+    let numbered = |number| format!("column_{number}");
     // A parsed value has lost its white space, and so a tab.
     let separator = config
         .settings()
@@ -549,10 +548,8 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         ));
     }
     let comment = character("format.comment")?;
-    let (escape, common) = (
-        character("format.escape")?.filter(|_| is_tsv),
-        csv::Options::new(config),
-    );
+    let escape = character("format.escape")?.filter(|_| is_tsv);
+    let common = csv::Options::new(config);
     let quote = character("format.quote")?.filter(|_| escape.is_none());
     let is_optional = is_optional || common.null_text.is_some();
     Ok(csv::Options {

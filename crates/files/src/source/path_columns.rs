@@ -135,7 +135,8 @@ impl PathColumns {
 impl Extension {
     fn new(own: &Arc<Schema>, columns: &[(Text, Value)]) -> Self {
         let fields = own.fields().expect("a struct has fields");
-        let (mut builder, mut values) = (Schema::structure().fields(fields), Vec::new());
+        let mut builder = Schema::structure().fields(fields);
+        let mut values = Vec::new();
         // Hive writes the names of folders in lower case.
         for (name, value) in columns
             .iter()

@@ -246,7 +246,8 @@ impl Plan {
 
     /// Returns where a file goes, or `None` if it is not to be read.
     pub(super) fn route(&self, root: &Location, entry: &Entry) -> Option<Route> {
-        let (name, relative) = (entry.name(), root.relative(&entry.path).unwrap_or_default());
+        let name = entry.name();
+        let relative = root.relative(&entry.path).unwrap_or_default();
         let is_hidden = |part: &str| {
             part.starts_with('.')
                 || part.starts_with('_')
@@ -375,7 +376,8 @@ pub(super) fn expand_previous(root: &Location, now_ms: i64) -> Option<Location> 
 
 /// Replaces each `${PATTERN}` in a path by a time in the worker's zone.
 pub(super) fn expand(root: &Location, time_ms: i64) -> Result<Location> {
-    let (mut path, mut rest) = (String::new(), root.path.as_str());
+    let mut path = String::new();
+    let mut rest = root.path.as_str();
     while let Some((before, (pattern, after))) = rest
         .split_once("${")
         .and_then(|(before, rest)| Some((before, rest.split_once('}')?)))

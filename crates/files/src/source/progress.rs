@@ -215,7 +215,8 @@ fn checksum(input: &Input, size: u64) -> io::Result<u32> {
 }
 
 fn fingerprint(input: &Input, size: u64) -> io::Result<u32> {
-    let (mut crc, head) = (flate2::Crc::new(), size.min(FINGERPRINT_BYTES));
+    let mut crc = flate2::Crc::new();
+    let head = size.min(FINGERPRINT_BYTES);
     crc.update(&input.read(0..head)?);
     crc.update(&input.read(size.saturating_sub(FINGERPRINT_BYTES).max(head)..size)?);
     Ok(crc.sum())

@@ -273,7 +273,8 @@ impl Scanner {
             && self.error.is_none()
             && let Some((name, reason)) = self.problems.pop_first()
         {
-            let (record, partition) = (Record::new("", Data::null()), self.partition(&name));
+            let record = Record::new("", Data::null());
+            let partition = self.partition(&name);
             self.error = Some(Error::new(format!("{name}: {reason}")).about(SourceRecord {
                 record,
                 partition,
@@ -437,10 +438,8 @@ impl Scanner {
     }
 
     fn close(&mut self, mut file: OpenFile, fault: Option<Fault>) {
-        let (outage, is_waiting) = (
-            file.input.outage(),
-            matches!(fault, Some(Fault::Incomplete(_))) && !file.input.is_settled,
-        );
+        let outage = file.input.outage();
+        let is_waiting = matches!(fault, Some(Fault::Incomplete(_))) && !file.input.is_settled;
         if outage.is_none() && !is_waiting {
             (file.progress.is_complete, file.progress.has_failed) =
                 (fault.is_none(), fault.is_some());
@@ -510,7 +509,8 @@ impl Scanner {
     }
 
     fn clean_up(&mut self, name: &str, root: usize, entry: &Entry) -> store::Result<()> {
-        let (store, tracked) = (&self.stores[root], &self.files[name]);
+        let store = &self.stores[root];
+        let tracked = &self.files[name];
         // A writer can close the file between the first two requests.
         let is_unchanged = || store.stat(&entry.path).map(|now| now == *entry);
         if !is_unchanged()? || store.is_being_written(&entry.path)? || !is_unchanged()? {

@@ -326,10 +326,8 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
         Class::SchemaLessJson => return json(Typing::Text),
         _ => {}
     }
-    let (declared, name) = (
-        spooldir_schema::from_setting(config, "value.schema")?,
-        config.string("schema.generation.value.name").to_owned(),
-    );
+    let declared = spooldir_schema::from_setting(config, "value.schema")?;
+    let name = config.string("schema.generation.value.name").to_owned();
     if declared.is_none() && !config.boolean("schema.generation.enabled") {
         return Err(refusal(
             "value.schema",

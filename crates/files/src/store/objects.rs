@@ -37,7 +37,8 @@ impl Objects {
 
 impl Store for Objects {
     fn list(&self, path: &str, is_recursive: bool, found: &mut dyn FnMut(Entry)) -> Result<()> {
-        let (mut page_token, mut is_empty) = (None, true);
+        let mut page_token = None;
+        let mut is_empty = true;
         loop {
             let page = self.call(self.bucket.list(path, is_recursive, page_token))?;
             // Empty objects stand for folders.

@@ -326,7 +326,8 @@ fn binary_formats() -> Vec<(WriteFormat, ReadFormat)> {
 
 /// Writes the rows twice, in two blocks of Avro, with a refused row before each.
 fn write(format: &mut WriteFormat) -> Vec<u8> {
-    let ((schema, rows), mut file) = (nested(), Vec::new());
+    let (schema, rows) = nested();
+    let mut file = Vec::new();
     let mut writer = format.writer(Some(&schema)).unwrap();
     for row in rows.iter().chain(&rows) {
         let wrong = [&row.as_struct().unwrap()[..2], &[Value::Null]].concat();
@@ -390,10 +391,8 @@ fn damage_to_any_byte_causes_no_panic() {
 #[test]
 fn text_with_any_byte_replaced_is_read_the_same_after_a_restart() {
     let csv = "Sales\r\na;b\n1;\"é\"\"\r\n\"\n# x\n\"\\\"\";¦\r2;3";
-    let (lines, array) = (
-        "{\"a\":[{\"b\":1}]}\n{\"a\":null,\"c\":\"\\\"\"} {}\n",
-        "[{\"a\":1},\n{\"a\":1.5}, 2] [3]",
-    );
+    let lines = "{\"a\":[{\"b\":1}]}\n{\"a\":null,\"c\":\"\\\"\"} {}\n";
+    let array = "[{\"a\":1},\n{\"a\":1.5}, 2] [3]";
     for (text, fuzz) in [csv, lines, array]
         .into_iter()
         .zip([fuzz::csv, fuzz::json, fuzz::json])
@@ -443,11 +442,9 @@ fn parquet_is_read_on_in_a_later_row_group() {
     let row =
         |byte: u8| Value::Struct([vec![byte; if byte == 0 { 32 << 20 } else { 1 }].into()].into());
     let (mut written, format) = binary_formats().swap_remove(4);
-    let (mut writer, mut spool, mut file) = (
-        written.writer(Some(&schema)).unwrap(),
-        Vec::new(),
-        Vec::new(),
-    );
+    let mut writer = written.writer(Some(&schema)).unwrap();
+    let mut spool = Vec::new();
+    let mut file = Vec::new();
     (0..3).for_each(|byte| writer.write(&row(byte), &mut spool).unwrap());
     writer
         .encode(Box::new(&spool[..]))

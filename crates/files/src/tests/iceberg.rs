@@ -115,10 +115,8 @@ impl Lake {
 async fn zombies_write_no_record_twice() {
     for (seed, mode) in [(1, &[][..]), (2, UPSERTS)] {
         let folder = tempdir().unwrap();
-        let (settings, records) = (
-            settings(folder.path(), &[TABLE, mode]),
-            (0..90).map(|id| record(id, &[])).collect(),
-        );
+        let settings = settings(folder.path(), &[TABLE, mode]);
+        let records = (0..90).map(|id| record(id, &[])).collect();
         check_sink_exactly_once(
             &plugin("IcebergSink"),
             &settings,
@@ -198,7 +196,8 @@ async fn upserts_stay_right_and_compact_through_restarts() {
             "2",
         ),
     ];
-    let (mut lake, mut model) = (Lake::new(&[TABLE, UPSERTS, brief]).await, BTreeMap::new());
+    let mut lake = Lake::new(&[TABLE, UPSERTS, brief]).await;
+    let mut model = BTreeMap::new();
     for round in 0..40_i64 {
         let mut batch = Vec::new();
         for n in round * 10..round * 10 + 10 {
@@ -334,9 +333,8 @@ async fn a_large_value_follows_its_key_wherever_the_commits_are() {
 
 #[tokio::test]
 async fn a_repeated_update_of_a_deleted_row_is_no_loss() {
-    let (mut lake, update) = (Lake::new(&[TABLE, UPSERTS]).await, |lsn| {
-        event(lsn, "u", (1, PLACEHOLDER), None)
-    });
+    let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
+    let update = |lsn| event(lsn, "u", (1, PLACEHOLDER), None);
     lake.write(vec![
         event(1, "c", (1, "large"), None),
         update(2),

@@ -27,7 +27,8 @@ const FS: Pairs<'_> = &[
 
 /// Returns why a connector cannot be created. It sends no request.
 pub(super) fn refusal(class: &str, parts: &[Pairs<'_>]) -> Option<String> {
-    let (plugin, settings) = (plugin(class).connector, settings(Path::new("/"), parts));
+    let plugin = plugin(class).connector;
+    let settings = settings(Path::new("/"), parts);
     plugin
         .definition
         .review(&settings)

@@ -46,7 +46,8 @@ fn numbers(offsets: Range<i64>) -> Vec<SinkRecord> {
 
 /// Returns the path below `topics` and the content of each file.
 pub(super) fn files(folder: &Path) -> Vec<(String, String)> {
-    let (mut found, mut paths) = (Vec::new(), vec![folder.join("topics")]);
+    let mut found = Vec::new();
+    let mut paths = vec![folder.join("topics")];
     while let Some(path) = paths.pop() {
         match (fs::read_dir(&path), fs::read_to_string(&path)) {
             (Ok(children), _) => paths.extend(children.map(|child| child.unwrap().path())),
@@ -117,10 +118,8 @@ async fn records_are_written_once_beside_a_replaced_task() {
 #[tokio::test]
 async fn a_task_that_slept_through_many_commits_adds_nothing() {
     let folder = tempdir().unwrap();
-    let (mut zombie, mut successor) = (
-        sink(folder.path(), &[("flush.size", "3")]),
-        sink(folder.path(), &[]),
-    );
+    let mut zombie = sink(folder.path(), &[("flush.size", "3")]);
+    let mut successor = sink(folder.path(), &[]);
     zombie.put(&numbers(0..2)).await.unwrap();
     for first in [0, 2, 4, 6, 8] {
         successor.put(&numbers(first..first + 2)).await.unwrap();
@@ -156,10 +155,8 @@ async fn a_task_that_slept_through_many_commits_adds_nothing() {
 #[tokio::test]
 async fn a_commit_that_was_interrupted_is_finished_by_the_next_task() {
     let folder = tempdir().unwrap();
-    let (mut first, obstacle) = (
-        sink(folder.path(), &[]),
-        folder.path().join("topics/t/partition=0"),
-    );
+    let mut first = sink(folder.path(), &[]);
+    let obstacle = folder.path().join("topics/t/partition=0");
     fs::create_dir_all(obstacle.parent().unwrap()).unwrap();
     fs::write(&obstacle, "").unwrap();
     assert!(first.put(&numbers(0..2)).await.is_err());
@@ -175,7 +172,8 @@ async fn a_commit_that_was_interrupted_is_finished_by_the_next_task() {
 
 #[tokio::test]
 async fn records_of_a_topic_that_was_created_again_are_not_taken_for_written_ones() {
-    let (folder, mut new) = (tempdir().unwrap(), numbers(0..4));
+    let folder = tempdir().unwrap();
+    let mut new = numbers(0..4);
     sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap();
     new[0].record.timestamp = Some(crate::settings::now_ms() + 60_000);
     let error = sink(folder.path(), &[]).put(&new).await.unwrap_err();
@@ -282,10 +280,8 @@ async fn a_change_of_the_schema_follows_the_compatibility() {
         ("BACKWARD", r#"{"a":1}|{"a":1,"b":1}{"a":1,"b":null}|"#),
         ("FORWARD", r#"{"a":1}{"a":1}|"#),
     ] {
-        let (folder, values) = (
-            tempdir().unwrap(),
-            [version(&["a"]), version(&["a", "b"]), version(&["a"])],
-        );
+        let folder = tempdir().unwrap();
+        let values = [version(&["a"]), version(&["a", "b"]), version(&["a"])];
         sink(folder.path(), &[("schema.compatibility", compatibility)])
             .put(&records(0, values))
             .await
@@ -321,7 +317,8 @@ async fn no_commit_passes_a_bad_record_before_the_worker_has_it() {
 
 #[tokio::test]
 async fn files_beyond_the_memory_limit_are_whole() {
-    let (folder, line) = (tempdir().unwrap(), |n: u8| vec![b'a' + n; 24 << 20]);
+    let folder = tempdir().unwrap();
+    let line = |n: u8| vec![b'a' + n; 24 << 20];
     let mut sink = sink(
         folder.path(),
         &[("format.class", "ByteArrayFormat"), ("flush.size", "4")],
@@ -372,8 +369,10 @@ async fn a_deleted_commit_log_shows_in_the_status() {
 
 #[tokio::test]
 async fn a_task_that_skips_records_names_the_last_one_in_a_file() {
-    let (folder, at) = (tempdir().unwrap(), TopicPartition::new("t", 0));
-    let (mut first, mut second) = (sink(folder.path(), &[]), sink(folder.path(), &[]));
+    let folder = tempdir().unwrap();
+    let at = TopicPartition::new("t", 0);
+    let mut first = sink(folder.path(), &[]);
+    let mut second = sink(folder.path(), &[]);
     let fingerprint = |offset| Fingerprint {
         offset,
         checksum: 7,

@@ -55,10 +55,8 @@ fn numbers(seen: &[String]) -> String {
 #[tokio::test]
 async fn dropped_tasks_lose_nothing() {
     let lines = |line: fn(usize) -> String| (0..300).map(line).collect::<String>();
-    let (csv, json) = (
-        lines(|n| format!("{n},\"x\ny\"\n")),
-        lines(|n| format!("{{\"f{}\":{n}}}\n", n % 3)),
-    );
+    let csv = lines(|n| format!("{n},\"x\ny\"\n"));
+    let json = lines(|n| format!("{{\"f{}\":{n}}}\n", n % 3));
     let array = format!("[{}0]", lines(|n| format!("{n},")));
     let folder = folder(&[
         ("a.csv", &format!("Title\na,b\n{csv}")),
@@ -92,11 +90,9 @@ async fn a_line_that_is_being_written_waits() {
 #[tokio::test]
 async fn a_grown_file_goes_on_and_a_replaced_one_begins_anew() {
     let folder = folder(&[("a.csv", "n\n1\n2")]);
-    let (settings, mut offsets, mut seen) = (
-        settings(folder.path(), &[FS]),
-        SourceOffsets::new(),
-        Vec::new(),
-    );
+    let settings = settings(folder.path(), &[FS]);
+    let mut offsets = SourceOffsets::new();
+    let mut seen = Vec::new();
     let append: fn(&Path, &str, &str) = append;
     let steps = [
         (append, "", 2),
@@ -180,9 +176,8 @@ async fn spooled_files_move_once_they_are_committed_and_their_names_can_come_aga
         ("b.csv", "n\n2,2\n"),
         ("c.txt", "n\n3\n"),
     ]);
-    let (settings, has) = (settings(folder.path(), &[SPOOL]), |path: &str| {
-        folder.path().join(path).exists()
-    });
+    let settings = settings(folder.path(), &[SPOOL]);
+    let has = |path: &str| folder.path().join(path).exists();
     let mut uncommitted = Source::start("SpoolDirCsvSource", &settings, SourceOffsets::new()).await;
     for _ in 0..5 {
         uncommitted
@@ -260,7 +255,8 @@ async fn a_folder_that_cannot_be_listed_stops_no_others() {
 
 #[tokio::test]
 async fn late_files_in_the_folder_of_the_period_before_are_read() {
-    let (folder, year) = (folder(&[]), jiff::Zoned::now().year());
+    let folder = folder(&[]);
+    let year = jiff::Zoned::now().year();
     for (age, number) in [(2, "0"), (1, "1"), (0, "3")] {
         fs::create_dir(folder.path().join(format!("in/{}", year - age))).unwrap();
         put(
@@ -384,11 +380,9 @@ async fn check(file: (&str, &str), more: Pairs<'_>, records: &str, status: &str)
 
 #[tokio::test]
 async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
-    let (titled, commented, gaps) = (
-        ("a.csv", "T\na,b\n1,2\n"),
-        ("a.csv", "a,b\n# c\n1,2\n"),
-        ("a.csv", "a,b\n,\n"),
-    );
+    let titled = ("a.csv", "T\na,b\n1,2\n");
+    let commented = ("a.csv", "a,b\n# c\n1,2\n");
+    let gaps = ("a.csv", "a,b\n,\n");
     check(titled, &[], "{'a':'1','b':'2'}", "rows_to_skip=0").await;
     check(titled, &[(".rows_to_skip", "0")], "", "line 2").await;
     let padded = ("a.csv", "T,,\na,b,c\nx,y,z\n");
@@ -437,7 +431,8 @@ async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
 
 #[tokio::test]
 async fn dialects_of_excel_spark_and_hive_are_read() {
-    let (path, quoted) = (("a.tsv", "a\nC:\\temp\n"), ("a.tsv", "a\n\"5\"\" x\"\n"));
+    let path = ("a.tsv", "a\nC:\\temp\n");
+    let quoted = ("a.tsv", "a\n\"5\"\" x\"\n");
     check(path, &[], r"{'a':'C:\\temp'}", "format.escape").await;
     check(path, &[(".format.escape", "")], r"{'a':'C:\\temp'}", "").await;
     check(path, &[(".format.escape", "\\")], r"{'a':'C:\temp'}", "").await;
@@ -565,7 +560,8 @@ async fn a_file_with_skipped_records_is_not_deleted() {
 #[tokio::test]
 async fn a_change_in_the_middle_of_a_file_is_noticed_and_a_new_time_is_none() {
     for size in [100 << 10, 3 << 20] {
-        let (padding, folder) = ("x".repeat(size), folder(&[]));
+        let padding = "x".repeat(size);
+        let folder = folder(&[]);
         let mut source = Source::start(
             "FsSource",
             &settings(folder.path(), &[FS]),
@@ -608,10 +604,8 @@ async fn a_connector_that_has_run_without_partition_columns_gets_none_unasked() 
         ("none", r#"{"n":"2"}"#, 1),
         ("below", r#"{"n":"2","k":"b"}"#, 0),
     ] {
-        let (folder, recursive) = (
-            folder(&[("k=a/a.csv", "n\n1\n")]),
-            ("policy.recursive", "true"),
-        );
+        let folder = folder(&[("k=a/a.csv", "n\n1\n")]);
+        let recursive = ("policy.recursive", "true");
         let first = settings(
             folder.path(),
             &[FS, &[recursive, ("file.partition.columns", earlier)]],

@@ -129,7 +129,8 @@ fn a_field_the_version_lacks_is_dropped_only_if_it_may_be() {
         forgotten_topics_data: vec![forgotten],
         ..Default::default()
     };
-    let (message, field) = ("FetchRequest", "forgotten_topics_data");
+    let message = "FetchRequest";
+    let field = "forgotten_topics_data";
     assert_eq!(
         request.to_bytes(6),
         Err(EncodeError::FieldNotInVersion {
@@ -170,7 +171,8 @@ fn null_where_the_version_has_none() {
         }],
         ..Default::default()
     };
-    let (message, field) = ("MetadataResponse", "name");
+    let message = "MetadataResponse";
+    let field = "name";
     assert!(topic.to_bytes(12).is_ok());
     assert_eq!(
         topic.to_bytes(11),

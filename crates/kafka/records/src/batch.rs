@@ -19,7 +19,8 @@ impl RecordBatch {
     /// Reads the one batch that `bytes` are.
     pub fn parse(bytes: Bytes) -> Result<Self, Error> {
         let header = BatchHeader::read(&bytes)?;
-        let (expected, actual) = (header.size_in_bytes(), bytes.len());
+        let expected = header.size_in_bytes();
+        let actual = bytes.len();
         if actual < expected {
             return Err(Error::Truncated { expected, actual });
         }

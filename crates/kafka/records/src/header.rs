@@ -103,7 +103,8 @@ impl BatchHeader {
         if self.batch_length < MIN_BATCH_LENGTH {
             return Err(Error::BatchLength(self.batch_length));
         }
-        let (base_offset, last_offset_delta) = (self.base_offset.0, self.last_offset_delta);
+        let base_offset = self.base_offset.0;
+        let last_offset_delta = self.last_offset_delta;
         // The next offset must exist too.
         let next_offset = base_offset.checked_add(i64::from(last_offset_delta) + 1);
         if base_offset < 0 || last_offset_delta < 0 || next_offset.is_none() {
@@ -124,11 +125,13 @@ impl BatchHeader {
             .first_chunk::<HEADER_LEN>()
             .ok_or(Error::HeaderTooShort(bytes.len()))?;
         let header = Self::decode(header);
-        let (expected, actual) = (header.size_in_bytes(), bytes.len());
+        let expected = header.size_in_bytes();
+        let actual = bytes.len();
         let covered = bytes
             .get(ATTRIBUTES_AT..expected)
             .ok_or(Error::Truncated { expected, actual })?;
-        let (stored, computed) = (header.crc, crc32c(covered, &[]));
+        let stored = header.crc;
+        let computed = crc32c(covered, &[]);
         if stored == computed {
             Ok(())
         } else {

@@ -400,7 +400,9 @@ fn walk(
     max_size: usize,
     window: Window,
 ) -> Result<RecordScan, ValidationError> {
-    let (header, body, limit) = (batch.header(), batch.body_slice(), rules.inflated_limit);
+    let header = batch.header();
+    let body = batch.body_slice();
+    let limit = rules.inflated_limit;
     let compression = batch.compression()?;
     let mut reader = match new_codec {
         Some(codec) => RecordReader::copying_to(encoder(codec, max_size), header, body, limit)?,
@@ -486,7 +488,8 @@ fn check_records(
     let claims_append_time = claimed_type == TimestampType::LogAppendTime;
     let mut errors = Vec::new();
     let mut is_claim_refused = false;
-    let (mut max_timestamp, mut in_order) = (NO_TIMESTAMP, true);
+    let mut max_timestamp = NO_TIMESTAMP;
+    let mut in_order = true;
     for (index, record) in (0..).zip(reader) {
         let record = record?;
         in_order &= record.offset_delta == index;

@@ -83,7 +83,8 @@ fn writes_the_bytes_that_kafka_writes() {
         .for_each(|record| record.append_to(&mut snappy));
     assert_eq!(snappy.build(), golden(KAFKA_CLIENTS, "data-snappy").bytes());
 
-    let (id, epoch) = (ProducerId(4711), ProducerEpoch(3));
+    let id = ProducerId(4711);
+    let epoch = ProducerEpoch(3);
     for (name, committed) in [("abort", false), ("commit", true)] {
         let marker = EndTransactionMarker {
             committed,

@@ -29,10 +29,8 @@ impl Owned {
             value: self.value.as_deref(),
             headers: &headers,
         };
-        let (before, at_most) = (
-            builder.uncompressed_size(),
-            BatchBuilder::size_of_record(&record),
-        );
+        let before = builder.uncompressed_size();
+        let at_most = BatchBuilder::size_of_record(&record);
         builder.append(&record).expect("fits");
         assert!(builder.uncompressed_size() - before <= at_most);
     }

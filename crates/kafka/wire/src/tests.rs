@@ -464,7 +464,8 @@ fn room_for_records_counts_and_is_an_empty_segment() {
     ]
     .concat();
     assert_eq!(segments, [head.as_slice(), &[], &[2]]);
-    let (mut bytes, mut counter) = (Vec::new(), LengthCounter::default());
+    let mut bytes = Vec::new();
+    let mut counter = LengthCounter::default();
     bytes.put_records(&records);
     counter.put_records(&records);
     assert_eq!((bytes, counter.0), (vec![0; 5000], 5000));

@@ -372,7 +372,8 @@ impl Transformation for Sql {
         if !self.accepts(&record)? {
             return Ok(None);
         }
-        let (programs, scratch) = (&mut self.cache[0], &mut self.scratch);
+        let programs = &mut self.cache[0];
+        let scratch = &mut self.scratch;
         if programs.projections.is_none() {
             programs.complete(&self.rules, &record)?;
         }

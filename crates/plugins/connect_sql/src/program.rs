@@ -132,7 +132,8 @@ impl Computation {
         rules: &Rules,
         record: &Record,
     ) -> Result<Self> {
-        let (mut columns, mut paths) = (Vec::<Field>::new(), Vec::new());
+        let mut columns = Vec::<Field>::new();
+        let mut paths = Vec::new();
         for name in expression.column_names() {
             let path = Path::of(&Expression::column(name), record);
             let kind = path
@@ -196,7 +197,8 @@ impl Computation {
     }
 
     pub(crate) fn run(&self, record: &Record, scratch: &mut Scratch) -> Result<Value> {
-        let (setting, mut row) = (self.setting, Vec::with_capacity(self.paths.len()));
+        let setting = self.setting;
+        let mut row = Vec::with_capacity(self.paths.len());
         for (Field { name, kind }, path) in self.columns.iter().zip(&self.paths) {
             let value = path
                 .as_ref()

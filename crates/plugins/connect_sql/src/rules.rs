@@ -55,7 +55,8 @@ pub(crate) struct Rules {
 
 /// Returns an error of SQL with its position.
 pub(crate) fn located(error: &text::Error) -> String {
-    let (Position { line, column }, text) = (error.at, error.to_string().replace('\n', " "));
+    let Position { line, column } = error.at;
+    let text = error.to_string().replace('\n', " ");
     if line == 0 || text.starts_with("line ") {
         text
     } else {
@@ -151,7 +152,8 @@ impl Rules {
         let parsed = text
             .map_or(Ok(Vec::new()), fragments::items)
             .map_err(invalid(setting))?;
-        let (is_alone, mut items) = (parsed.len() == 1, Vec::new());
+        let is_alone = parsed.len() == 1;
+        let mut items = Vec::new();
         for item in parsed {
             let clause = self.checked(
                 setting,

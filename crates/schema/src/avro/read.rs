@@ -115,7 +115,8 @@ impl<'a> Reader<'a> {
     }
 
     fn items<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Box<[T]>> {
-        let (mut items, mut left) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut left = 0;
         while self.input.has_item(&mut left)? {
             items.extend(Some(item(self)?).filter(|_| self.builds));
         }

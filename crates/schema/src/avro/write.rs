@@ -106,7 +106,8 @@ fn write_exactly(
         }
         (_, Value::Null) => return Err(Error::data("a value is missing that is not optional")),
         (_, other) => {
-            let (class, schema) = (other.java_class(), &node.schema);
+            let class = other.java_class();
+            let schema = &node.schema;
             return Err(Error::data(format!(
                 "a {class} cannot be written as {schema}"
             )));

@@ -83,10 +83,8 @@ mod tests {
     #[test]
     fn the_schema_of_another_program_is_used_if_nothing_is_lost() {
         let avro = |fields: &str| format!(r#"{{"type":"record","name":"K","fields":[{fields}]}}"#);
-        let (id, more) = (
-            r#"{"name":"id","type":"long"}"#,
-            r#"{"name":"n","type":"int","default":0}"#,
-        );
+        let id = r#"{"name":"id","type":"long"}"#;
+        let more = r#"{"name":"n","type":"int","default":0}"#;
         assert_eq!(written(Format::Avro, true, &avro(id)), [1, 2]);
         for fields in [more, &format!("{id},{more}"), &id.replace("long", "string")] {
             assert_eq!(

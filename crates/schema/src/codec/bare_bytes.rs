@@ -86,10 +86,8 @@ fn examine(schema: &Schema, payload: &[u8], size: usize) -> Length {
     if !matches!(schema.logical(), Some(Logical::Decimal { .. })) {
         return Length::Unknown;
     }
-    let (whole, rest) = (
-        Decimal::from_signed_bytes(payload, 0),
-        Decimal::from_signed_bytes(&payload[size..], 0),
-    );
+    let whole = Decimal::from_signed_bytes(payload, 0);
+    let rest = Decimal::from_signed_bytes(&payload[size..], 0);
     // That release wrote at least one byte, and never more than the number needs.
     if rest.to_signed_bytes() != payload[size..] {
         return Length::Absent;
@@ -141,7 +139,8 @@ mod tests {
 
     #[test]
     fn bytes_that_fit_both_forms_need_a_setting_or_other_records() {
-        let (doubtful, unset) = (&[4, 7, 7][..], Mapping::default());
+        let doubtful = &[4, 7, 7][..];
+        let unset = Mapping::default();
         let whole = |payload: &'static [u8]| (payload, Some(Value::from(payload)));
         check(
             Schema::bytes(),
@@ -161,10 +160,8 @@ mod tests {
 
     #[test]
     fn the_precision_of_a_decimal_can_show_its_form() {
-        let (schema, unset) = (
-            || Schema::decimal(2).with_parameter(avro::PRECISION, "4"),
-            Mapping::default(),
-        );
+        let schema = || Schema::decimal(2).with_parameter(avro::PRECISION, "4");
+        let unset = Mapping::default();
         let cents = |cents| Some(Value::from(Decimal::new(cents, 2)));
         check(schema(), unset, &[(&[2, 5], None)]);
         check(schema(), unset, &[(&[0], cents(0)), (&[2, 5], cents(517))]);
@@ -181,7 +178,8 @@ mod tests {
 
     #[test]
     fn whole_avro_bytes_have_a_length_on_request() {
-        let (registry, schema) = (Arc::new(Memory::default()), Arc::new(Schema::bytes()));
+        let registry = Arc::new(Memory::default());
+        let schema = Arc::new(Schema::bytes());
         let plain = Codec::new(registry.clone(), Format::Avro, true, Options::default());
         let mapping = Mapping {
             bytes_with_length: true,

@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn a_protobuf_key_keeps_its_id_and_its_precision() {
-        let (registry, (schema, value)) = (Arc::new(Memory::default()), row());
+        let registry = Arc::new(Memory::default());
+        let (schema, value) = row();
         registry
             .register("old-key", &Definition::new(Format::Protobuf, EARLIER))
             .unwrap();

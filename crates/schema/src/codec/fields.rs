@@ -50,7 +50,8 @@ impl FieldReader {
     /// If an index is beyond the end of `row`.
     #[must_use]
     pub fn read(&self, record: &[u8], columns: &[Option<usize>], row: &mut [Value]) -> bool {
-        let (buffer, start) = (RecordBuffer::borrowed(record), self.prefix.len());
+        let buffer = RecordBuffer::borrowed(record);
+        let start = self.prefix.len();
         self.accepts(record)
             && match &*self.form {
                 Form::Avro(avro) => avro.read_fields(&buffer, start, columns, row),

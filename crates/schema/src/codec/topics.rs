@@ -42,7 +42,8 @@ impl Codec {
     fn new_reader(&self, topic: &str, record: &[u8]) -> Result<TopicReader, Error> {
         let (id, rest) = split_prefix(record)?;
         let (path, payload) = self.split_indexes(rest)?;
-        let (mut form, mut version) = (self.parsed_for_reading(id, path)?, None);
+        let mut form = self.parsed_for_reading(id, path)?;
+        let mut version = None;
         if let Ok(subject) = self.subject(topic, form.name()) {
             if let Some((latest, number)) = self.latest_form(&subject, id, &form)? {
                 (form, version) = (latest, Some(number));

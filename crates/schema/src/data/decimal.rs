@@ -113,7 +113,8 @@ impl Decimal {
                 return Some(Self::new(value, scale));
             }
         }
-        let (value, factor) = (self.unscaled(), BigInt::from(10).pow(power));
+        let value = self.unscaled();
+        let factor = BigInt::from(10).pow(power);
         if shift >= 0 {
             return Some(Self::from_bigint(value.as_ref() * factor, scale));
         }
@@ -129,7 +130,8 @@ impl Decimal {
         {
             return left.cmp(right);
         }
-        let (left, right) = (self.signum(), other.signum());
+        let left = self.signum();
+        let right = other.signum();
         if left != right || left == 0 {
             return left.cmp(&right);
         }
@@ -143,7 +145,8 @@ impl Decimal {
                 by_magnitude
             };
         }
-        let (left_digits, right_digits) = (self.digits(), other.digits());
+        let left_digits = self.digits();
+        let right_digits = other.digits();
         let by_digits = left_digits
             .trim_end_matches('0')
             .cmp(right_digits.trim_end_matches('0'));

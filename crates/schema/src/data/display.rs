@@ -40,7 +40,8 @@ fn show(f: &mut fmt::Formatter<'_>, schema: Option<&Schema>, value: &Value) -> f
         Value::Date(days) => f.write_str(&date(*days)),
         Value::Time(millis) => f.write_str(&time(*millis)),
         Value::Timestamp(millis) => {
-            let (days, rest) = (millis.div_euclid(DAY_MS), millis.rem_euclid(DAY_MS));
+            let days = millis.div_euclid(DAY_MS);
+            let rest = millis.rem_euclid(DAY_MS);
             write!(f, "{}T{}Z", date(days), time(rest))
         }
         Value::Array(items) => {
@@ -105,7 +106,8 @@ fn show_bytes(f: &mut fmt::Formatter<'_>, bytes: &Blob) -> fmt::Result {
 
 fn time(millis: impl Into<i64>) -> String {
     let millis = millis.into();
-    let (seconds, millis) = (millis.div_euclid(1000), millis.rem_euclid(1000));
+    let seconds = millis.div_euclid(1000);
+    let millis = millis.rem_euclid(1000);
     format!(
         "{:02}:{:02}:{:02}.{millis:03}",
         seconds / 3600,

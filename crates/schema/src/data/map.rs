@@ -18,7 +18,8 @@ impl Value {
         if !repeats_key(&entries) {
             return Self::Map(entries);
         }
-        let (mut indexes, mut unique) = (HashMap::new(), Vec::new());
+        let mut indexes = HashMap::new();
+        let mut unique = Vec::new();
         for entry in entries {
             let index = *indexes.entry(entry.0.clone()).or_insert(unique.len());
             match unique.get_mut(index) {

@@ -268,7 +268,8 @@ impl Schema {
 
     /// Sets a parameter, in place of an older one with this name.
     pub fn with_parameter(mut self, name: impl Into<Text>, value: impl Into<Text>) -> Self {
-        let (name, value) = (name.into(), value.into());
+        let name = name.into();
+        let value = value.into();
         let parameters = &mut self.more().parameters;
         match parameters.iter_mut().find(|(known, _)| *known == name) {
             Some((_, old)) => *old = value,

@@ -92,7 +92,8 @@ mod tests {
         ] {
             for length in 0..=digits.len() {
                 for rest in ["", "}", ":", "/", ",\"next\":12345678"] {
-                    let (number, rest) = (&digits[..length], rest.as_bytes());
+                    let number = &digits[..length];
+                    let rest = rest.as_bytes();
                     let expected = number
                         .parse::<i64>()
                         .ok()

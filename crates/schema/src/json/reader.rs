@@ -147,7 +147,8 @@ impl<'a> Reader<'a> {
     /// Checks the next value and passes over it. Returns its range in the input.
     pub fn skip(&mut self) -> Result<Range<usize>> {
         self.peek();
-        let (start, mut first) = (self.position, true);
+        let start = self.position;
+        let mut first = true;
         match self.token()? {
             Token::Array => {
                 while self.element(&mut first)? {
@@ -186,7 +187,8 @@ impl<'a> Reader<'a> {
     pub(super) fn plain_integer(&mut self) -> Option<i64> {
         let is_negative = self.peek()? == b'-';
         let rest = &self.rest()[usize::from(is_negative)..];
-        let (mut number, mut length) = (0, 0);
+        let mut number = 0;
+        let mut length = 0;
         while let digit @ b'0'..=b'9' = *rest.get(length)?
             && length < 18
         {

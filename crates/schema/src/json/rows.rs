@@ -254,7 +254,8 @@ impl RowReader {
     /// value that cannot be converted. Some columns may have been set by then.
     #[must_use]
     pub fn read(&self, bytes: &[u8], dialect: &'static Dialect, row: &mut [Value]) -> bool {
-        let (mut position, mut next) = (0, 0);
+        let mut position = 0;
+        let mut next = 0;
         if bytes.starts_with(b"{") && plain::is_plain(bytes) {
             while let Some((rest @ [end @ (b',' | b'}'), ..], is_column)) =
                 self.read_plain_member(&bytes[position + 1..], next, row)
@@ -295,7 +296,8 @@ impl RowReader {
                 bytes
             }
         };
-        let (bytes, column) = (without_blank(bytes), self.columns.get(next));
+        let bytes = without_blank(bytes);
+        let column = self.columns.get(next);
         let value =
             if let Some(length) = column.and_then(|column| column.key.as_ref()?.length_in(bytes)) {
                 bytes.get(length..)?
@@ -327,8 +329,10 @@ impl RowReader {
         row: &mut [Value],
         done: Option<usize>,
     ) -> Option<()> {
-        let (mut first, done) = (done.is_none(), done.unwrap_or(0));
-        let (mut seen, mut next) = ([0_u64; MAX_COLUMNS / 64], done);
+        let mut first = done.is_none();
+        let done = done.unwrap_or(0);
+        let mut seen = [0_u64; MAX_COLUMNS / 64];
+        let mut next = done;
         loop {
             // Members mostly come in the order of the columns.
             let expected = self
@@ -349,7 +353,8 @@ impl RowReader {
                 };
                 index
             };
-            let (word, bit) = (&mut seen[index / 64], 1 << (index % 64));
+            let word = &mut seen[index / 64];
+            let bit = 1 << (index % 64);
             if *word & bit != 0 || index < done {
                 return None;
             }

@@ -73,7 +73,8 @@ impl Decoder<'_> {
     }
 
     fn array(&mut self, items: &Schema) -> Result<Value> {
-        let (mut values, mut first) = (Vec::new(), true);
+        let mut values = Vec::new();
+        let mut first = true;
         while self.reader.element(&mut first)? {
             values.push(self.value(items)?);
         }
@@ -81,7 +82,8 @@ impl Decoder<'_> {
     }
 
     fn map(&mut self, values: &Schema) -> Result<Value> {
-        let (mut entries, mut first) = (Vec::new(), true);
+        let mut entries = Vec::new();
+        let mut first = true;
         while let Some(key) = self.reader.key(&mut first)? {
             entries.push((Value::String(key.into()), self.value(values)?));
         }
@@ -90,12 +92,14 @@ impl Decoder<'_> {
 
     /// Reads a map whose keys are not strings: `[{"key": ..., "value": ...}]`.
     fn entries(&mut self, keys: &Schema, values: &Schema) -> Result<Value> {
-        let (mut entries, mut first) = (Vec::new(), true);
+        let mut entries = Vec::new();
+        let mut first = true;
         while self.reader.element(&mut first)? {
             if self.reader.token()? != Token::Object {
                 return Err(Error::data("an entry of a map is not a JSON object"));
             }
-            let (mut entry, mut first) = ((Value::Null, Value::Null), true);
+            let mut entry = (Value::Null, Value::Null);
+            let mut first = true;
             while let Some(name) = self.reader.key(&mut first)? {
                 match &*name {
                     "key" => entry.0 = self.value(keys)?,

@@ -91,7 +91,8 @@ fn a_property_can_be_left_out() {
     let schema =
         parse(r#"{"type":"object","properties":{"a":{"type":"string"},"b":{"type":"boolean"}}}"#)
             .unwrap();
-    let (value, mut bytes) = (Value::Struct([Value::Null, true.into()].into()), Vec::new());
+    let value = Value::Struct([Value::Null, true.into()].into());
+    let mut bytes = Vec::new();
     schema.write(&value, Decimals::Base64, &mut bytes).unwrap();
     assert_eq!(bytes, br#"{"b":true}"#);
     assert_eq!(schema.read(&bytes), Ok(value));

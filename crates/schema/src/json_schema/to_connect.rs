@@ -66,7 +66,8 @@ impl<'a> Converter<'a> {
     }
 
     fn any(&mut self, id: NodeId, optional: bool) -> Result<Schema> {
-        let (node, annotations) = (&self.tree[id], self.tree.annotations(id));
+        let node = &self.tree[id];
+        let annotations = self.tree.annotations(id);
         let connect = annotations.text("connect.type");
         let schema = match &node.kind {
             Kind::Combination(all) if all.criterion == Criterion::All => {
@@ -123,8 +124,10 @@ impl<'a> Converter<'a> {
 
     /// Returns a struct with the properties of all parts. Without properties, the part that says most about the type.
     fn all(&mut self, id: NodeId, all: &Combination, optional: bool) -> Result<Schema> {
-        let (tree, mut objects, mut seen, mut pending) =
-            (self.tree, Vec::new(), HashSet::new(), vec![id]);
+        let tree = self.tree;
+        let mut objects = Vec::new();
+        let mut seen = HashSet::new();
+        let mut pending = vec![id];
         while let Some(next) = pending.pop().map(|next| tree.target(next)) {
             self.count(1)?;
             match &tree[next].kind {
@@ -195,7 +198,8 @@ impl<'a> Converter<'a> {
 
     /// Returns a struct with the properties of some objects. Of two with one name, the last that has a type counts.
     fn structure(&mut self, objects: &[&'a Object]) -> Result<Schema> {
-        let (tree, mut fields) = (self.tree, HashMap::new());
+        let tree = self.tree;
+        let mut fields = HashMap::new();
         let properties = objects.iter().enumerate().flat_map(|(part, object)| {
             object
                 .properties

@@ -302,10 +302,8 @@ fn is_multiple(number: &Decimal, divisor: &Decimal) -> bool {
     let shift = i64::from(divisor.scale()) - i64::from(number.scale());
     let power = num_bigint::BigInt::from(10)
         .pow(u32::try_from(shift.unsigned_abs().min(MAX_SHIFT)).unwrap_or(0));
-    let (number, divisor) = (
-        number.unscaled().into_owned(),
-        divisor.unscaled().into_owned(),
-    );
+    let number = number.unscaled().into_owned();
+    let divisor = divisor.unscaled().into_owned();
     let (number, divisor) = if shift >= 0 {
         (number * power, divisor)
     } else {

@@ -92,7 +92,8 @@ struct Place<'a> {
 
 impl<'a> Comparison<'a> {
     fn files(&mut self) {
-        let (reader, writer) = (&self.reader.source, &self.writer.source);
+        let reader = &self.reader.source;
+        let writer = &self.writer.source;
         if reader.package != writer.package {
             let [new, old] = [reader, writer].map(|it| {
                 if it.package.is_empty() {
@@ -121,7 +122,8 @@ impl<'a> Comparison<'a> {
         while next < self.pairs.len() && self.steps <= MAX_STEPS {
             self.current = Some(next);
             let (reader, writer) = self.pairs[next].messages;
-            let (reader, writer) = (&self.reader.messages[reader], &self.writer.messages[writer]);
+            let reader = &self.reader.messages[reader];
+            let writer = &self.writer.messages[writer];
             self.messages(
                 &format!("#/{}", reader.declaration.local_name().replace('.', "/")),
                 reader,

@@ -90,7 +90,8 @@ impl Generator {
         };
         checked(name)?;
         let inner = format!("{indent}  ");
-        let (mut lines, mut messages) = (String::new(), Vec::<String>::new());
+        let mut lines = String::new();
+        let mut messages = Vec::<String>::new();
         // Two fields can have the same message.
         let mut add = |message: &str| {
             if !message.is_empty() && messages.iter().all(|known| known != message) {
@@ -158,7 +159,8 @@ impl Generator {
                 if matches!(values.kind(), Kind::Array(_) | Kind::Map(..)) {
                     return Err(Error::schema("Protobuf has no maps of lists or of maps"));
                 }
-                let (key, value) = (self.type_of(keys, indent)?, self.type_of(values, indent)?);
+                let key = self.type_of(keys, indent)?;
+                let value = self.type_of(values, indent)?;
                 if key.parameters.is_empty()
                     && matches!(key.name.as_str(), "string" | "int32" | "int64" | "bool")
                 {

@@ -206,10 +206,8 @@ impl Generator {
         number: i32,
         is_member: bool,
     ) -> Result<Arc<syntax::Field>> {
-        let (name, is_optional) = (
-            checked(&field.name)?,
-            field.schema.is_optional() && !is_member,
-        );
+        let name = checked(&field.name)?;
+        let is_optional = field.schema.is_optional() && !is_member;
         let (label, schema) = match field.schema.kind() {
             Kind::Array(items) => (Some(Label::Repeated), items),
             Kind::Map(..) => (Some(Label::Repeated), &field.schema),
@@ -310,7 +308,8 @@ impl Generator {
         } else if name == field {
             name += "Message";
         }
-        let (base, mut count) = (name.clone(), 1);
+        let base = name.clone();
+        let mut count = 1;
         while let Some(known) = self.types.get(&qualified(parent.full_name, &name)) {
             if known.kind() == schema.kind() && symbols(known).eq(symbols(schema)) {
                 return Ok(name);

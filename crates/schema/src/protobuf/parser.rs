@@ -93,7 +93,8 @@ impl<'a> Parser<'a> {
         } else if self.keyword("enum")? {
             definitions.enums.push(self.enumeration()?);
         } else if self.keyword("extend")? {
-            let (position, message) = (self.position, self.type_name()?);
+            let position = self.position;
+            let message = self.type_name()?;
             definitions.extends.push(Extend {
                 message,
                 position,
@@ -342,9 +343,12 @@ impl<'a> Parser<'a> {
     }
 
     fn method(&mut self) -> Result<Method> {
-        let (position, name, request) = (self.position, self.name()?, self.method_type()?);
+        let position = self.position;
+        let name = self.name()?;
+        let request = self.method_type()?;
         self.word("`returns`", |word| word == "returns")?;
-        let (response, mut options) = (self.method_type()?, Vec::new());
+        let response = self.method_type()?;
+        let mut options = Vec::new();
         if !self.symbol(';')? {
             self.block(&mut |parser| {
                 if parser.option_statement(&mut options)? {
@@ -397,7 +401,8 @@ impl<'a> Parser<'a> {
     }
 
     fn option(&mut self) -> Result<ProtoOption> {
-        let (is_custom, depth) = (self.token == Token::Symbol('('), self.depth);
+        let is_custom = self.token == Token::Symbol('(');
+        let depth = self.depth;
         let mut path = Vec::new();
         while path.is_empty() || !self.symbol('=')? {
             if self.symbol('(')? {
@@ -472,7 +477,8 @@ impl<'a> Parser<'a> {
 
     /// Reads a message in Protobuf's text format. The values of a field that comes twice become one list.
     fn message_constant(&mut self, end: char) -> Result<Constant> {
-        let (mut fields, mut indexes) = (Vec::<(String, Constant)>::new(), HashMap::new());
+        let mut fields = Vec::<(String, Constant)>::new();
+        let mut indexes = HashMap::new();
         while !self.symbol(end)? {
             let name = if self.symbol('[')? {
                 let name = format!("[{}]", self.type_name()?);

@@ -235,7 +235,8 @@ impl Printer<'_> {
         } else {
             "."
         };
-        let (key, value) = (file.type_name(key.type_), file.type_name(value.type_));
+        let key = file.type_name(key.type_);
+        let value = file.type_name(value.type_);
         syntax
             .is_map_entry()
             .then(|| format!("map<{key}, {point}{value}>"))
@@ -297,10 +298,8 @@ impl Printer<'_> {
 
     fn extends(&mut self, extends: &[Extend]) {
         self.section(extends.len());
-        let (mut blocks, mut indexes) = (
-            Vec::<(Cow<'_, str>, Vec<Arc<Field>>)>::new(),
-            HashMap::new(),
-        );
+        let mut blocks = Vec::<(Cow<'_, str>, Vec<Arc<Field>>)>::new();
+        let mut indexes = HashMap::new();
         for extend in extends {
             let message = self.type_name(&extend.message);
             let index = *indexes.entry(message.clone()).or_insert(blocks.len());

@@ -82,7 +82,9 @@ impl<'a, 'b> Reader<'a, 'b> {
     ) -> Result<()> {
         let mut many: Vec<(usize, RepeatedValues)> = Vec::new();
         // A bit for each field with a message that has come. Fields can share a bit.
-        let (start, mut seen, mut may_be_split) = (self.at, 0_u64, false);
+        let start = self.at;
+        let mut seen = 0_u64;
+        let mut may_be_split = false;
         while self.at < self.end {
             let (number, wire) = split_tag(self.varint()?)?;
             let found = message
@@ -268,7 +270,8 @@ impl<'a, 'b> Reader<'a, 'b> {
                 Value::String(name.map_or_else(unknown, |(_, name)| name.clone()))
             }
             Type::Json(JsonMessage { file, message }) => {
-                let (mut part, mut text) = (self.part()?, String::new());
+                let mut part = self.part()?;
+                let mut text = String::new();
                 json::print(
                     file,
                     *message,
@@ -322,7 +325,8 @@ impl<'a, 'b> Reader<'a, 'b> {
                 Value::Time(time.ok_or_else(|| Error::data("a time of day is out of range"))?)
             }
             Type::Decimal { scale, .. } => {
-                let (mut digits, mut own) = (0..0, 0);
+                let mut digits = 0..0;
+                let mut own = 0;
                 self.part()?.each(|number, wire, part| {
                     match (number, wire) {
                         (1, 2) => {
@@ -376,7 +380,8 @@ impl<'a, 'b> Reader<'a, 'b> {
         let length = usize::try_from(self.varint()?).map_err(|_| early())?;
         let start = self.at;
         self.take(length)?;
-        let (buffer, builds) = (self.buffer, self.builds);
+        let buffer = self.buffer;
+        let builds = self.builds;
         Ok(Reader {
             buffer,
             at: start,

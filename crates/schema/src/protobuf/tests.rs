@@ -22,7 +22,8 @@ fn row(values: impl IntoIterator<Item = Value>) -> Value {
 /// A message has these bytes, and these bytes are the message.
 #[track_caller]
 fn check(fields: &str, values: impl IntoIterator<Item = Value>, bytes: &[u8]) {
-    let (message, value) = (parse(fields).unwrap(), row(values));
+    let message = parse(fields).unwrap();
+    let value = row(values);
     let mut written = Vec::new();
     message.write(&value, &mut written).unwrap();
     assert_eq!(written, bytes, "{fields}");
@@ -338,7 +339,8 @@ fn a_primitive_is_written_as_its_wrapper() {
     let text = from_connect(&Schema::string(), Nulls::Default).unwrap();
     let message = Protobuf::parse(&text, [], MessageSelector::At(&[0]), Nulls::Default).unwrap();
     assert!(message.schema().field("value").is_some());
-    let (message, mut bytes) = (message.with_unwrapped_records(true), Vec::new());
+    let message = message.with_unwrapped_records(true);
+    let mut bytes = Vec::new();
     message.write(&"k".into(), &mut bytes).unwrap();
     assert_eq!(
         (&bytes[..], &**message.schema()),

@@ -86,14 +86,16 @@ impl<'a> Converter<'a> {
 
     fn fields(&mut self, message: &tree::Message) -> Result<Message> {
         let mut structure = Schema::structure();
-        let (mut fields, mut empty) = (Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut empty = Vec::new();
         let is_flat = self.mapping.flatten_unions;
         let oneof_of = |field: &tree::Field| field.oneof.filter(|_| !is_flat);
         for group in message
             .fields
             .chunk_by(|left, right| oneof_of(left).is_some() && left.oneof == right.oneof)
         {
-            let (field, index) = (&group[0], empty.len());
+            let field = &group[0];
+            let index = empty.len();
             if let Some(oneof) = oneof_of(field) {
                 let name = &message.syntax.oneofs[oneof].name;
                 let schema_name = format!("{UNION}.{}", self.name(message.full_name(), name));
@@ -199,10 +201,8 @@ impl<'a> Converter<'a> {
     fn field(&mut self, field: &tree::Field) -> Result<(Shape, Schema)> {
         if let Some((index, entry)) = self.entry(field) {
             self.open.push(index);
-            let (key, value) = (
-                self.type_of(&entry.fields[0])?,
-                self.type_of(&entry.fields[1])?,
-            );
+            let key = self.type_of(&entry.fields[0])?;
+            let value = self.type_of(&entry.fields[1])?;
             self.open.pop();
             let mut schema = Schema::map(schema_of(&key), schema_of(&value).optional());
             let name = entry

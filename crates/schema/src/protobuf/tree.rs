@@ -238,7 +238,9 @@ impl File {
     /// Returns the message with this name, with or without its package, and its indexes.
     pub(super) fn message_named(&self, name: &str) -> Result<(usize, Vec<usize>), Error> {
         let find = |local: &str| {
-            let (mut found, mut indexes, mut candidates) = (None, Vec::new(), &self.roots);
+            let mut found = None;
+            let mut indexes = Vec::new();
+            let mut candidates = &self.roots;
             for part in local.split('.') {
                 let index = candidates
                     .iter()

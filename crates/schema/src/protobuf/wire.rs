@@ -47,7 +47,8 @@ impl<'a> Input<'a> {
     }
 
     fn group(&mut self) -> Result<&'a [u8]> {
-        let (start, mut depth) = (self.0, 1_usize);
+        let start = self.0;
+        let mut depth = 1_usize;
         loop {
             let length = start.len() - self.0.len();
             match self.tag()?.1 {

@@ -123,7 +123,8 @@ impl Client {
             None,
             what,
         )?;
-        let (id, definition) = (number(&json, "id")?, Arc::new(definition(&json)?));
+        let id = number(&json, "id")?;
+        let definition = Arc::new(definition(&json)?);
         // Not every registry repeats the rules when it is asked for the id.
         if json["ruleSet"].is_object() {
             self.cache_schema(SchemaId::Id(id), definition.clone(), &json);
@@ -184,7 +185,8 @@ impl Client {
         what: &dyn Fn() -> String,
     ) -> Result<Json, Error> {
         blocking(|| {
-            let (mut retries, mut backoff) = (0, self.config.retry_backoff);
+            let mut retries = 0;
+            let mut backoff = self.config.retry_backoff;
             loop {
                 let mut results = self
                     .config

@@ -156,7 +156,8 @@ struct Settings<'a>(BTreeMap<&'a str, (&'a str, &'a str)>);
 
 impl<'a> Settings<'a> {
     fn collect(settings: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> Result<Self, Error> {
-        let (common, mut own) = (common_policy(), BTreeMap::new());
+        let common = common_policy();
+        let mut own = BTreeMap::new();
         for (key, value) in settings {
             if let Some(name) = key.strip_prefix(PREFIX) {
                 own.insert(name, (key, value));
@@ -175,7 +176,8 @@ impl<'a> Settings<'a> {
             return Ok(None);
         };
         let urls: Vec<Url> = urls.split(',').map(parse_url).collect::<Result<_, _>>()?;
-        let (mut tokens, mut other_urls) = (None, Vec::new());
+        let mut tokens = None;
+        let mut other_urls = Vec::new();
         if self.get("bearer.auth.credentials.source") == Some("OAUTHBEARER") {
             let url = self.require(ISSUER_URL)?;
             tokens = Some(Arc::new(self.token_source(url)?));

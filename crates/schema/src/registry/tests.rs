@@ -16,7 +16,8 @@ fn server(responses: Vec<(u16, &'static str)>) -> (SocketAddr, mpsc::Receiver<St
         for (status, body) in responses {
             let (mut stream, _) = listener.accept().unwrap();
             let mut reader = BufReader::new(stream.try_clone().unwrap());
-            let (mut request, mut length) = (String::new(), 0);
+            let mut request = String::new();
+            let mut length = 0;
             loop {
                 let mut line = String::new();
                 reader.read_line(&mut line).unwrap();
@@ -265,14 +266,10 @@ fn each_retry_tries_all_urls() {
 
 #[test]
 fn credentials_are_sent_or_named_as_unused() {
-    let (info, token) = (
-        ("basic.auth.user.info", "a:b"),
-        ("schema.registry.bearer.auth.token", "t"),
-    );
-    let (source, cluster) = (
-        "basic.auth.credentials.source",
-        ("bearer.auth.logical.cluster", "c"),
-    );
+    let info = ("basic.auth.user.info", "a:b");
+    let token = ("schema.registry.bearer.auth.token", "t");
+    let source = "basic.auth.credentials.source";
+    let cluster = ("bearer.auth.logical.cluster", "c");
     let (bearer, pool) = (
         ("bearer.auth.credentials.source", "STATIC_TOKEN"),
         ("bearer.auth.identity.pool.id", "p"),
@@ -434,7 +431,8 @@ fn a_schema_with_a_rule_for_writers_can_be_read_but_not_written() {
     ] {
         let body = format!(r#"{{"id":3,"version":1,"schema":"\"int\"","ruleSet":{rules}}}"#).leak();
         let (address, _requests) = server(vec![(200, body); 3]);
-        let (by_id, by_subject) = (client(address), client(address));
+        let by_id = client(address);
+        let by_subject = client(address);
         by_subject.latest("a").unwrap();
         for client in [by_id, by_subject] {
             let options = Options {
@@ -460,7 +458,8 @@ fn a_schema_with_a_rule_for_writers_can_be_read_but_not_written() {
 
 #[test]
 fn the_policies_judge_settings_with_and_without_the_prefix() {
-    let (all, prefixed) = (Config::policy(), Config::prefixed_policy());
+    let all = Config::policy();
+    let prefixed = Config::prefixed_policy();
     let notices = all.review([
         ("max.retries", "1"),
         ("schema.registry.ssl.ca.location", "a"),
@@ -525,10 +524,8 @@ fn settings_have_confluents_names() {
             .unwrap()
             .is_some()
     );
-    let (url, source) = (
-        ("schema.registry.url", "http://u:secret@a"),
-        "basic.auth.credentials.source",
-    );
+    let url = ("schema.registry.url", "http://u:secret@a");
+    let source = "basic.auth.credentials.source";
     for (settings, expected) in [
         (
             &[("schema.registry.url", "u:secret@a")][..],

@@ -34,15 +34,18 @@ pub(crate) fn first_epoch(image: &MetadataImage, id: NodeId) -> Option<BrokerEpo
 impl Bootstrap<'_> {
     /// Returns the records of the new cluster, and a sentence for each setting that it does not get.
     pub(crate) fn records(&self, old: &MetadataImage) -> (Vec<Record>, Vec<String>) {
-        let (mut records, mut left_out, mut features, mut placed) =
-            (Vec::new(), Vec::new(), Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut left_out = Vec::new();
+        let mut features = Vec::new();
+        let mut placed = 0;
         for record in old.to_records() {
             match record {
                 Record::RegisterBroker(broker) => features.clone_from(&broker.features),
                 Record::RegisterController(_) | Record::ProducerIds(_) => {}
                 Record::FeatureLevel(level) if *level.name == *feature::KRAFT_VERSION => {}
                 Record::Config(setting) if names_brokers(&setting) => {
-                    let (key, resource) = (&setting.name, &setting.resource_name);
+                    let key = &setting.name;
+                    let resource = &setting.resource_name;
                     left_out.push(format!("the setting {key} of `{resource}` is not restored, because it is about the earlier brokers"));
                 }
                 Record::Partition(partition) => {

@@ -12,7 +12,8 @@ impl Repository {
     /// Keeps what a restore to any time from `since_ms` on needs, and deletes the rest. Marks the objects that `newest` names and somebody
     /// else has deleted.
     pub async fn expire(&self, newest: &Point, since_ms: i64) -> Result<(), Error> {
-        let (numbers, present) = (self.numbers().await?, self.objects(DATA).await?);
+        let numbers = self.numbers().await?;
+        let present = self.objects(DATA).await?;
         let needed = self.objects_of(newest).await?;
         for id in needed.difference(&present) {
             self.mark_damaged(*id).await?;
@@ -67,7 +68,8 @@ impl Repository {
         for some in keys.chunks(PARALLEL_DELETES) {
             let mut requests = Vec::new();
             for key in some {
-                let (store, key) = (self.store.clone(), key.clone());
+                let store = self.store.clone();
+                let key = key.clone();
                 requests.push(tokio::spawn(async move { store.delete(&key).await }));
             }
             for request in requests {

@@ -106,7 +106,8 @@ impl Repository {
 
     /// Marks the bucket as this cluster's. Refuses one of another cluster, and a store that cannot keep two writers apart.
     pub async fn claim(&self, cluster_id: &str) -> Result<(), Error> {
-        let (store, id) = (&self.store, Bytes::from(cluster_id.to_owned()));
+        let store = &self.store;
+        let id = Bytes::from(cluster_id.to_owned());
         store.prepare().await?;
         let found = match Error::unless_damaged(self.get(CLUSTER).await)? {
             Some(found) => found,
@@ -330,7 +331,8 @@ impl Repository {
     }
 
     pub(crate) async fn image(&self, point: &Point) -> Result<MetadataImage, Error> {
-        let (key, mut image) = (self.key(DATA, &point.metadata), MetadataImage::default());
+        let key = self.key(DATA, &point.metadata);
+        let mut image = MetadataImage::default();
         let records = decode(&key, &self.get(&key).await?, format::decode_metadata)?;
         image
             .apply_all(&records)
@@ -339,7 +341,8 @@ impl Repository {
     }
 
     pub(crate) async fn chunk(&self, chunk: &Chunk) -> Result<Bytes, Error> {
-        let (key, position) = (self.key(DATA, &chunk.object), u64::from(chunk.position));
+        let key = self.key(DATA, &chunk.object);
+        let position = u64::from(chunk.position);
         let bytes = self
             .store
             .read(&key, position..position + u64::from(chunk.size))

@@ -64,10 +64,8 @@ pub async fn restore(
     options.check(config).map_err(Error::Refused)?;
     folders::check_unused(&*host.files, config, &point.cluster_id)?;
     let earlier_owners = check_name_is_free(repository, options).await?;
-    let (old, mut copies) = (
-        repository.image(point).await?,
-        repository.logs(point).await?,
-    );
+    let old = repository.image(point).await?;
+    let mut copies = repository.logs(point).await?;
 
     let plan = options.plan(repository, point);
     let timeline = if options.adopts {
@@ -221,7 +219,8 @@ async fn check_name_is_free(
     repository: &Repository,
     options: &RestoreOptions,
 ) -> Result<Vec<String>, Error> {
-    let (name, mut owners) = (&options.name, repository.owners().await?);
+    let name = &options.name;
+    let mut owners = repository.owners().await?;
     // Another node of this cluster was first.
     owners.pop_if(|last| options.adopts && last == name);
     let newest = repository
@@ -245,7 +244,8 @@ async fn check_name_is_free(
 
 impl RestoreOptions {
     fn check(&self, config: &ServerConfig) -> Result<(), String> {
-        let (brokers, id) = (&self.brokers, config.node.node_id);
+        let brokers = &self.brokers;
+        let id = config.node.node_id;
         check_name(&self.name)?;
         if brokers.is_empty()
             || (0..brokers.len()).any(|at| brokers[at] < 0 || brokers[..at].contains(&brokers[at]))

@@ -108,7 +108,8 @@ pub(crate) fn topic_config(image: &MetadataImage, file: &Properties, topic: &Tex
 }
 
 pub(crate) fn setting(resource: &ConfigResource, key: &str, value: &str) -> Record {
-    let (resource_type, resource_name) = (resource.resource_type.to_wire(), resource.name.clone());
+    let resource_type = resource.resource_type.to_wire();
+    let resource_name = resource.name.clone();
     ConfigRecord {
         resource_type,
         resource_name,

@@ -53,7 +53,9 @@ fn open(path: &Path, compact: bool) -> (LogManager, Arc<Log>) {
 }
 
 fn content(log: &Log) -> Content {
-    let (start, end, mut records) = (log.log_start_offset(), log.high_watermark(), Vec::new());
+    let start = log.log_start_offset();
+    let end = log.high_watermark();
+    let mut records = Vec::new();
     let mut from = start;
     loop {
         let found = log
@@ -81,11 +83,9 @@ fn content(log: &Log) -> Content {
 
 impl Fixture {
     async fn new(compact: bool) -> Self {
-        let (folder, host, mut image) = (
-            TempDir::new().unwrap(),
-            Host::default(),
-            MetadataImage::default(),
-        );
+        let folder = TempDir::new().unwrap();
+        let host = Host::default();
+        let mut image = MetadataImage::default();
         let (storage, log) = open(&folder.path().join("data"), compact);
         let repository = Repository::new(
             Store::in_folder(&host, folder.path().join("bucket")),
@@ -122,7 +122,8 @@ impl Fixture {
 
     /// Commits a batch. The size 0 makes tombstones.
     fn write(&self, keys: &[u8], size: usize) {
-        let (mut builder, value) = (BatchBuilder::new(Compression::None), vec![7; size]);
+        let mut builder = BatchBuilder::new(Compression::None);
+        let value = vec![7; size];
         for key in keys {
             builder
                 .append(&NewRecord {
@@ -152,7 +153,8 @@ impl Fixture {
     }
 
     fn cut(&self) -> LogCut {
-        let (start, end) = (self.log.log_start_offset(), self.log.high_watermark());
+        let start = self.log.log_start_offset();
+        let end = self.log.high_watermark();
         LogCut {
             partition: (TOPIC, 0),
             pin: Arc::new(self.log.pin()),
@@ -271,7 +273,8 @@ async fn only_new_records_are_uploaded_and_small_chunks_merge() {
 async fn a_point_has_what_is_deleted_or_compacted_during_its_upload() {
     let mut fixture = Fixture::new(true).await;
     fixture.write(&[1, 2, 3], 10);
-    let (cut, expected) = (fixture.cut(), content(&fixture.log));
+    let cut = fixture.cut();
+    let expected = content(&fixture.log);
     fixture.write(&[1, 2, 3], 10);
     assert!(!fixture.clean(1));
     fixture.log.increment_log_start_offset(Offset(6)).unwrap();
@@ -353,7 +356,8 @@ async fn expiry_deletes_exactly_what_no_point_needs() {
             .unwrap();
         fixture.point().await;
     }
-    let (newest, repository) = (fixture.point().await, &fixture.repository);
+    let newest = fixture.point().await;
+    let repository = &fixture.repository;
     repository.expire(&newest, 3).await.unwrap();
     assert_eq!(repository.numbers().await.unwrap(), [3, 4, 5]);
     assert_eq!(
@@ -379,12 +383,11 @@ async fn a_damaged_object_is_found_costs_only_its_records_and_is_uploaded_again(
         fixture.write(&[key], 10);
         fixture.point().await;
     }
-    let (point, target, host) = (
-        fixture.point().await,
-        TempDir::new().unwrap(),
-        Host::default(),
-    );
-    let (object, config) = (fixture.chunks(&point).await[1], settings(target.path()));
+    let point = fixture.point().await;
+    let target = TempDir::new().unwrap();
+    let host = Host::default();
+    let object = fixture.chunks(&point).await[1];
+    let config = settings(target.path());
     let path = fixture.path(&fixture.repository.key(DATA, &object));
     let mut bytes = fs::read(&path).unwrap();
     // The checksum of a batch does not cover its offset.
@@ -448,7 +451,8 @@ async fn a_damaged_object_is_found_costs_only_its_records_and_is_uploaded_again(
 #[tokio::test]
 async fn other_clusters_and_used_folders_are_refused() {
     let mut fixture = Fixture::new(false).await;
-    let (point, target) = (fixture.point().await, TempDir::new().unwrap());
+    let point = fixture.point().await;
+    let target = TempDir::new().unwrap();
     assert!(
         fixture
             .repository

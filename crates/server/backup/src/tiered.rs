@@ -90,7 +90,8 @@ impl RemoteTier {
         let Some(manifest) = manifest(source.copy)? else {
             return Ok(None);
         };
-        let (archive, topic) = (self.archive(source), source.topic);
+        let archive = self.archive(source);
+        let topic = source.topic;
         let epoch = topic.partitions[&source.partition.partition].leader_epoch;
         let current = match archive.load().await {
             Err(tier::Error::Damaged(_) | tier::Error::Conflict) => None,
@@ -131,7 +132,8 @@ impl RemoteTier {
         let Some(manifest) = manifest(source.copy)? else {
             return Ok(());
         };
-        let (topic, index) = (source.topic, source.partition.partition);
+        let topic = source.topic;
+        let index = source.partition.partition;
         self.archive(source)
             .commit_restored(&manifest, topic.partitions[&index].leader_epoch)
             .await?;
@@ -155,11 +157,9 @@ impl RemoteTier {
 
     /// Returns the partitions of a topic that have objects.
     async fn partitions(&self, topic: TopicId) -> Result<BTreeSet<i32>, Error> {
-        let (folder, mut token, mut found) = (
-            catalog::topic_folder(&self.timeline, topic),
-            None,
-            BTreeSet::new(),
-        );
+        let folder = catalog::topic_folder(&self.timeline, topic);
+        let mut token = None;
+        let mut found = BTreeSet::new();
         loop {
             let page = self.store.list_page(&folder, token).await?;
             found.extend(page.objects.iter().filter_map(|object| {

@@ -169,7 +169,8 @@ impl Uploader {
 
     /// Drops the chunks that the log has deleted, or has lost in an unclean election or a restore.
     async fn drop_diverged(&mut self, cut: &LogCut) -> Result<(), Error> {
-        let (log, writer) = (cut.pin.log(), self.process ^ i64::from(cut.leader_epoch.0));
+        let log = cut.pin.log();
+        let writer = self.process ^ i64::from(cut.leader_epoch.0);
         let is_compacted = log.config().compact;
         let copy = self.copies.entry(cut.partition).or_default();
         copy.start = cut.start;
@@ -259,7 +260,8 @@ impl Uploader {
             last_header_crc,
             ..
         } = piece;
-        let (size, crc) = (bytes.len() as u32, tier::crc32c(&bytes));
+        let size = bytes.len() as u32;
+        let crc = tier::crc32c(&bytes);
         let chunk = |object, position| Chunk {
             object,
             position,
@@ -328,7 +330,8 @@ async fn read(
     if from >= cut.end {
         return Ok(Piece::default());
     }
-    let (pin, upper_bound) = (cut.pin.clone(), cut.end);
+    let pin = cut.pin.clone();
+    let upper_bound = cut.end;
     let piece = threads
         .blocking(move || {
             read_piece(

@@ -86,12 +86,14 @@ impl Repository {
         config: &ServerConfig,
         point: &Point,
     ) -> Result<Vec<Damage>, Error> {
-        let (image, logs) = (self.image(point).await?, self.logs(point).await?);
+        let image = self.image(point).await?;
+        let logs = self.logs(point).await?;
         let sources = sources(&image, &logs)?;
         let store = remote_store(host, config)?.unwrap_or_else(|| self.store.clone());
         let remote =
             RemoteTier::open(Some(store), (&point.cluster_id, self.timeline()), &sources).await?;
-        let (mut downloads, mut found) = (Downloads::new(self, chunks(&sources)), Vec::new());
+        let mut downloads = Downloads::new(self, chunks(&sources));
+        let mut found = Vec::new();
         for source @ Source {
             partition, copy, ..
         } in &sources

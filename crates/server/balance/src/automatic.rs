@@ -68,7 +68,8 @@ impl Trigger {
         }
         // Racks or full disks can keep a broker underloaded for ever. That is no reason to move the others' replicas.
         let balanced = plan(cluster, &Goal::balance());
-        let (before, after) = (cluster.loads(), balanced.loads_after(cluster));
+        let before = cluster.loads();
+        let after = balanced.loads_after(cluster);
         let is_filled = underloaded
             .iter()
             .any(|id| after[id].replicas > before[id].replicas);
@@ -115,7 +116,8 @@ mod tests {
 
     /// Returns the replica counts after the automatic plan at each of these seconds.
     fn counts_at(cluster: &Cluster, timeout: Option<Duration>, seconds: &[u64]) -> Vec<Vec<usize>> {
-        let (mut trigger, start) = (Trigger::default(), Instant::now());
+        let mut trigger = Trigger::default();
+        let start = Instant::now();
         let at = |second: &u64| {
             let lost = trigger.lost_brokers(cluster, timeout, start + Duration::from_secs(*second));
             let plan = trigger.plan(cluster, &lost);
@@ -157,8 +159,9 @@ mod tests {
 
     #[test]
     fn the_timeout_starts_again_when_a_broker_was_back() {
-        let (mut cluster, mut trigger, start) =
-            (cluster(2, &[&[1, 2]]), Trigger::default(), Instant::now());
+        let mut cluster = cluster(2, &[&[1, 2]]);
+        let mut trigger = Trigger::default();
+        let start = Instant::now();
         for (second, is_alive, lost) in [
             (0, false, 0),
             (50, true, 0),

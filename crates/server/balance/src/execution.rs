@@ -249,7 +249,8 @@ impl Execution {
         self.close_ended(cluster, now);
         let mut step = Step::default();
         let mut traffic = Traffic::of(cluster, self.limits);
-        let (mut left, mut missing) = (0_u64, 0_u64);
+        let mut left = 0_u64;
+        let mut missing = 0_u64;
         for open in &mut self.open {
             let Some(partition) = cluster.partitions.get(&open.planned.partition) else {
                 continue;

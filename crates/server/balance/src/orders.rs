@@ -79,7 +79,8 @@ impl ReplicaOrders {
 
 fn parse_topic(text: &str) -> Option<Vec<(PartitionId, Vec<NodeId>)>> {
     let mut words = text.split(' ');
-    let (topic, mut orders) = (Arc::<str>::from(words.next()?), Vec::new());
+    let topic = Arc::<str>::from(words.next()?);
+    let mut orders = Vec::new();
     for word in words {
         let (order, indexes) = word.split_once('=')?;
         let order: Vec<NodeId> = order

@@ -14,7 +14,8 @@ pub(crate) fn id(index: i32) -> PartitionId {
 }
 
 pub(crate) fn healthy(replicas: Vec<NodeId>, size: u64) -> Partition {
-    let (leader, isr) = (replicas[0], replicas.clone());
+    let leader = replicas[0];
+    let isr = replicas.clone();
     Partition {
         replicas,
         isr,

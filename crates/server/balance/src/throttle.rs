@@ -63,10 +63,8 @@ pub type Change = (&'static str, Option<String>);
 pub fn changes(current: &Lists, wanted: &Lists) -> BTreeMap<Arc<str>, Vec<Change>> {
     let none = <[String; 2]>::default();
     let of_topic = |topic: &Arc<str>| {
-        let (current, wanted) = (
-            current.get(topic).unwrap_or(&none),
-            wanted.get(topic).unwrap_or(&none),
-        );
+        let current = current.get(topic).unwrap_or(&none);
+        let wanted = wanted.get(topic).unwrap_or(&none);
         let differs =
             |side: &usize| current[*side] != wanted[*side] && current[*side].trim() != "*";
         let change = |side: usize| {
@@ -114,7 +112,8 @@ mod tests {
 
     #[test]
     fn only_lists_that_differ_change_and_a_star_stays() {
-        let (leaders, followers) = (REPLICAS[0], REPLICAS[1]);
+        let leaders = REPLICAS[0];
+        let followers = REPLICAS[1];
         for (current, wanted, expected) in [
             (of("t", "0:1", "0:2"), of("t", "0:1", "0:2"), vec![]),
             (

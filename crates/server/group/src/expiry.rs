@@ -53,7 +53,9 @@ impl Groups {
             .resume_at
             .take()
             .map_or(Bound::Unbounded, Bound::Included);
-        let (mut offsets, mut groups, mut unrecorded) = (0, 0, Vec::new());
+        let mut offsets = 0;
+        let mut groups = 0;
+        let mut unrecorded = Vec::new();
         for (group_id, group) in self.by_id.range((from, Bound::Unbounded)) {
             let room = MAX_TOMBSTONES.saturating_sub(turn.out.records.len());
             let expired = group.expired(turn, room);
@@ -168,7 +170,8 @@ impl Group {
             RetentionStart::Commit => committed.value.commit_ms,
             RetentionStart::EmptySince(unix_ms) => unix_ms,
         };
-        let (now_ms, retention_ms) = (turn.now.unix_ms, turn.config.offsets_retention_ms());
+        let now_ms = turn.now.unix_ms;
+        let retention_ms = turn.config.offsets_retention_ms();
         let is_expired = |committed: &StoredOffset| match committed.value.expire_ms {
             Some(expire_ms) => now_ms >= expire_ms,
             None => now_ms.saturating_sub(since(committed)) >= retention_ms,

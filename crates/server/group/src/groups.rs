@@ -366,7 +366,8 @@ impl Groups {
                 .map(|wanted| wanted.trim().to_ascii_lowercase())
                 .collect_set()
         };
-        let (states, types) = (wanted(&filter.states), wanted(&filter.types));
+        let states = wanted(&filter.states);
+        let types = wanted(&filter.types);
         let matches = |filter: &BTreeSet<String>, value: &str| {
             filter.is_empty() || filter.contains(&value.to_ascii_lowercase())
         };

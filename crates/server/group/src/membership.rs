@@ -100,7 +100,8 @@ impl Membership {
         turn: &mut Turn<'_>,
         commit: &Commit,
     ) -> Result<(), Failure> {
-        let (member_id, in_transaction) = (commit.member_id.as_ref(), commit.producer.is_some());
+        let member_id = commit.member_id.as_ref();
+        let in_transaction = commit.producer.is_some();
         match self {
             Self::Classic(classic) => {
                 classic.validate_commit(

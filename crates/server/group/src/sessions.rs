@@ -70,7 +70,8 @@ impl Turn<'_> {
         timeout: Duration,
     ) {
         let at = self.now.instant + timeout;
-        let (halfway, mut early) = (at - timeout / 2, None);
+        let halfway = at - timeout / 2;
+        let mut early = None;
         self.change_deadlines(group_id, member_id, |deadlines| {
             deadlines.session = Some(at);
             if deadlines.rebalance.is_none() {
@@ -156,7 +157,8 @@ impl Groups {
         group_id: &GroupId,
         member_id: &MemberId,
     ) {
-        let (now, mut due) = (turn.now.instant, None);
+        let now = turn.now.instant;
+        let mut due = None;
         turn.change_deadlines(group_id, member_id, |deadlines| {
             deadlines.timer_at = None;
             due = deadlines.take_due(now);

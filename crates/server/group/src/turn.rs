@@ -127,7 +127,8 @@ impl Turn<'_> {
         &mut self,
         act: impl FnOnce(&mut Self) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (records, effects) = (self.out.records.len(), self.out.effects.len());
+        let records = self.out.records.len();
+        let effects = self.out.effects.len();
         act(self).inspect_err(|_| {
             self.out.records.truncate(records);
             self.out.effects.truncate(effects);

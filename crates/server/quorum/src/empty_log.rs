@@ -128,7 +128,8 @@ impl Quorum {
         if let Some((_, last_entry)) = known.filter(|(at, _)| at.elapsed() < max_age) {
             return last_entry;
         }
-        let (quorum, voter) = (self.clone(), voter.clone());
+        let quorum = self.clone();
+        let voter = voter.clone();
         let asking = tokio::spawn(async move {
             let asked = quorum.tell(key, &voter, &Message::LastEntry);
             let started = Instant::now();

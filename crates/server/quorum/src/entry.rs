@@ -83,10 +83,8 @@ pub(crate) fn encode(
             ..
         }) => {
             let mut builder = builder(base_offset, epoch).control();
-            let (key, value) = (
-                ControlType::KraftVersion.to_key(),
-                kraft_version_value(*level),
-            );
+            let key = ControlType::KraftVersion.to_key();
+            let value = kraft_version_value(*level);
             let record = NewRecord {
                 timestamp: *timestamp_ms,
                 key: Some(&key),

@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn no_damaged_offset_is_believed() {
-        let (dir, fs) = (tempfile::tempdir().unwrap(), Arc::new(OsFileSystem));
+        let dir = tempfile::tempdir().unwrap();
+        let fs = Arc::new(OsFileSystem);
         assert_eq!(read(&*fs, dir.path()).unwrap(), None);
         let mut flushed = FlushedOffset::new(fs.clone(), dir.path());
         for offset in [7, 100, 5] {

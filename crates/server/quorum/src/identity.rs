@@ -19,7 +19,8 @@ pub(crate) fn may_be_static(fs: &dyn FileSystem, dir: &Path) -> Result<bool, Err
 
 /// Brings the file up to date. To be called before the controller takes part.
 pub(crate) fn record(config: &QuorumConfig, log: &LogStore) -> Result<(), Error> {
-    let (fs, path) = (&*config.host.files, log.dir().join(FILE_NAME));
+    let fs = &*config.host.files;
+    let path = log.dir().join(FILE_NAME);
     let is_joining = config.joins && log.log_end_offset() == Offset::ZERO;
     let changed = match (config.directory_id.is_nil(), may_be_static(fs, log.dir())?) {
         (false, true) if is_joining => files::write_file(fs, &path, &[]),

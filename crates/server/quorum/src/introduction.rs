@@ -42,7 +42,8 @@ impl Quorum {
     }
 
     async fn ask_for_log(&self, known: &ControllerAddresses) {
-        let (key, config) = (self.key(), self.config());
+        let key = self.key();
+        let config = self.config();
         let message = Message::Moved(MovedVoter {
             key,
             endpoints: config.endpoints.clone(),

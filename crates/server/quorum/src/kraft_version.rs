@@ -34,7 +34,8 @@ impl Quorum {
         if !has_kraft_version && can_write().await {
             self.write_kraft_version().await?;
         }
-        let (key, endpoints) = (self.key(), &self.config().endpoints);
+        let key = self.key();
+        let endpoints = &self.config().endpoints;
         let membership = self.stored_membership();
         let membership = membership.membership();
         // Where there are others, they must be told, too (`voters`).

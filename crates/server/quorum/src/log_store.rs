@@ -154,7 +154,8 @@ impl RecoveredLog {
         found: &segments::LocatedBatch,
     ) -> io::Result<()> {
         let start = end_of_snapshot.map_or(Offset::ZERO, |(offset, _)| offset);
-        let (header, state) = (found.batch.header(), &mut self.state);
+        let header = found.batch.header();
+        let state = &mut self.state;
         if found.position == 0 {
             state.segment_begun_ms = header.base_timestamp;
         }
@@ -177,7 +178,8 @@ impl RecoveredLog {
             return Err(invalid(text));
         }
         if header.base_offset != state.next_offset {
-            let (base_offset, expected) = (header.base_offset, state.next_offset);
+            let base_offset = header.base_offset;
+            let expected = state.next_offset;
             let text = format!(
                 "{} has a batch with offset {base_offset} where {expected} comes next",
                 segments::path(&self.dir, found.segment).display()
@@ -394,7 +396,9 @@ impl LogStore {
         end: Offset,
         max_bytes: usize,
     ) -> io::Result<Vec<Bytes>> {
-        let (mut batches, mut size, mut next) = (Vec::new(), 0, from);
+        let mut batches = Vec::new();
+        let mut size = 0;
+        let mut next = from;
         while next < end {
             let (place, cached, leader, after) = {
                 let state = self.0.state.lock();
@@ -643,7 +647,8 @@ impl RaftLogStorage<Metadata> for LogStore {
         let mut writes = Vec::new();
         for entry in entries {
             if entry.log_id.index != state.next_index() {
-                let (index, next) = (entry.log_id.index, state.next_index());
+                let index = entry.log_id.index;
+                let next = state.next_index();
                 return Err(invalid(format!(
                     "entry {index} was appended where {next} comes next"
                 )));
@@ -657,7 +662,8 @@ impl RaftLogStorage<Metadata> for LogStore {
                 batch,
             });
         }
-        let (last_index, next_offset) = (state.next_index().saturating_sub(1), state.next_offset);
+        let last_index = state.next_index().saturating_sub(1);
+        let next_offset = state.next_offset;
         // Sent under the lock, so that the writer sees appends in the order of their places.
         self.send(Command::Append(Append {
             writes,

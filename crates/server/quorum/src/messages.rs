@@ -121,7 +121,8 @@ fn put_vote(bytes: &mut Vec<u8>, vote: &Vote) {
 }
 
 fn read_vote(reader: &mut Reader) -> Result<Vote, DecodeError> {
-    let (term, key) = (reader.read_i64()?.cast_unsigned(), read_key(reader)?);
+    let term = reader.read_i64()?.cast_unsigned();
+    let key = read_key(reader)?;
     Ok(if reader.read_bool()? {
         Vote::new_committed(term, key)
     } else {
@@ -228,7 +229,8 @@ fn put_entries(
     now_ms: i64,
 ) -> io::Result<Option<LogId>> {
     let leader = request.vote.leader_id.voted_for.id;
-    let (start, mut last_sent) = (bytes.len(), None);
+    let start = bytes.len();
+    let mut last_sent = None;
     for (number, entry) in request.entries.iter().enumerate() {
         if bytes.len() - start > MAX_ENTRY_BYTES {
             last_sent = Some(request.entries[number - 1].log_id);
@@ -391,7 +393,8 @@ pub(crate) fn decode_answer(bytes: Bytes) -> io::Result<Answer> {
 fn read_answer(reader: &mut Reader) -> Result<Option<Answer>, DecodeError> {
     let answer = match reader.read_i8()? {
         VOTE => {
-            let (vote, last_log_id) = (read_vote(reader)?, read_log_id(reader)?);
+            let vote = read_vote(reader)?;
+            let last_log_id = read_log_id(reader)?;
             Answer::Vote(VoteResponse::new(vote, last_log_id, reader.read_bool()?))
         }
         APPEND => Answer::Append(match reader.read_i8()? {

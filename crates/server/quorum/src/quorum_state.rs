@@ -148,7 +148,8 @@ fn parse(text: &str) -> Result<QuorumState, Invalid> {
         return Err(Invalid::Version(version));
     }
     let id = |key| i32::try_from(number(key)?).map_err(|_| Invalid::Field(key));
-    let (leader, voted) = (id("leaderId")?, id("votedId")?);
+    let leader = id("leaderId")?;
+    let voted = id("votedId")?;
     let cluster_id = state[CLUSTER_ID].as_str().map(str::to_owned);
     if voted < 0 || version == WITHOUT_DIRECTORIES {
         return Ok(QuorumState {
@@ -205,7 +206,8 @@ mod tests {
 
     #[test]
     fn a_full_disk_takes_a_vote_as_well() {
-        let (fs, dir) = (MemoryFileSystem::new(), Path::new("/disk"));
+        let fs = MemoryFileSystem::new();
+        let dir = Path::new("/disk");
         fs.create_folder(dir).unwrap();
         let key = VoterKey {
             id: NodeId(3),
@@ -222,7 +224,8 @@ mod tests {
 
     #[test]
     fn a_vote_without_room_leaves_the_one_before() {
-        let (fs, dir) = (MemoryFileSystem::new(), Path::new("/disk"));
+        let fs = MemoryFileSystem::new();
+        let dir = Path::new("/disk");
         fs.create_folder(dir).unwrap();
         let key = VoterKey {
             id: NodeId(3),

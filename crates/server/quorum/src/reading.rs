@@ -180,7 +180,8 @@ impl Quorum {
         let Host {
             files: fs, threads, ..
         } = self.log().host();
-        let (fs, file) = (fs.clone(), path.clone());
+        let fs = fs.clone();
+        let file = path.clone();
         let read = move || {
             let Some(found) = fs.find(&file)? else {
                 return Ok(None);
@@ -222,11 +223,10 @@ pub(crate) fn watch_leader(
     own: VoterKey,
     network: &Network,
 ) -> (LeaderView, JoinHandle<()>) {
-    let (addresses, listener) = (
-        network.addresses.clone(),
-        network.network.listener().map(str::to_owned),
-    );
-    let (has_leader, other_controller) = (watch::Sender::new(false), watch::Sender::new(None));
+    let addresses = network.addresses.clone();
+    let listener = network.network.listener().map(str::to_owned);
+    let has_leader = watch::Sender::new(false);
+    let other_controller = watch::Sender::new(None);
     let voter_set = watch::Sender::new(VoterSet::InSettings);
     let view = LeaderView {
         has_leader: has_leader.subscribe(),
@@ -234,7 +234,8 @@ pub(crate) fn watch_leader(
         voter_set: voter_set.subscribe(),
     };
     let task = tokio::spawn(async move {
-        let (mut known, mut membership) = (None, None);
+        let mut known = None;
+        let mut membership = None;
         loop {
             let now = metrics.borrow_watched().clone();
             let term = now.vote.leader_id.term;

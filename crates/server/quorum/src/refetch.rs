@@ -28,7 +28,8 @@ pub(crate) fn open(
     config: &mut QuorumConfig,
     key: VoterKey,
 ) -> Result<(OpenedFolder, Option<FormerVoters>), Error> {
-    let (fs, dir) = (config.host.files.clone(), config.dir.join(LOG_DIR));
+    let fs = config.host.files.clone();
+    let dir = config.dir.join(LOG_DIR);
     let mut aside = asides(&dir).take_while(|path| is_folder(&*fs, path)).last();
     let is_empty = || start::examine(&*fs, &dir, false).is_ok_and(|(_, log)| !log.has_entries());
     if aside.is_none() || !is_empty() {

@@ -31,7 +31,8 @@ impl Quorum {
                 path: log.dir().to_owned(),
                 source,
             };
-            let (fs, dir) = (log.host().files.clone(), log.dir().to_owned());
+            let fs = log.host().files.clone();
+            let dir = log.dir().to_owned();
             let cluster_id = self.config().cluster_id.clone();
             let found = blocking(&log.host().threads, move || {
                 let look = || {
@@ -55,7 +56,8 @@ impl Quorum {
                 "the scrubber has found damage in the metadata log; it is written anew from memory"
             );
             log.write_vote_again().await.map_err(failed)?;
-            let (end, mut images) = (log.close_segment(), self.images());
+            let end = log.close_segment();
+            let mut images = self.images();
             let applied = async {
                 images
                     .wait_for(|image| image.next_offset() >= end)

@@ -217,14 +217,16 @@ fn fault(
     epochs: &RangeInclusive<LeaderEpoch>,
 ) -> Option<String> {
     let header = batch.header();
-    let (offset, epoch) = (header.base_offset, header.partition_leader_epoch);
+    let offset = header.base_offset;
+    let epoch = header.partition_leader_epoch;
     if let Err(error) = batch.verify_crc() {
         return Some(error.to_string());
     }
     if offset != expected {
         return Some(format!("the batch there has offset {offset}"));
     }
-    let (first, last) = (epochs.start(), epochs.end());
+    let first = epochs.start();
+    let last = epochs.end();
     (!epochs.contains(&epoch)).then(|| {
         format!("the batch there has epoch {epoch}; {first} to {last} can be, by the log before it and quorum-state")
     })

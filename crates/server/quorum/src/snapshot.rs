@@ -214,8 +214,10 @@ fn elections_field(image: &MetadataImage) -> Option<(u32, Bytes)> {
 }
 
 fn read_election(reader: &mut Reader) -> Result<(TopicId, i32, UncleanElection), DecodeError> {
-    let (topic, index) = (TopicId(reader.read_uuid()?), reader.read_i32()?);
-    let (leader_epoch, timestamp_ms) = (LeaderEpoch(reader.read_i32()?), reader.read_i64()?);
+    let topic = TopicId(reader.read_uuid()?);
+    let index = reader.read_i32()?;
+    let leader_epoch = LeaderEpoch(reader.read_i32()?);
+    let timestamp_ms = reader.read_i64()?;
     Ok((
         topic,
         index,
@@ -248,7 +250,8 @@ fn put_log_id(value: &mut Vec<u8>, id: Option<LogId>) -> io::Result<()> {
 }
 
 fn read_log_id(reader: &mut Reader) -> Result<Option<LogId>, DecodeError> {
-    let (term, index) = (reader.read_i64()?, reader.read_i64()?);
+    let term = reader.read_i64()?;
+    let index = reader.read_i64()?;
     Ok(u64::try_from(term)
         .ok()
         .zip(u64::try_from(index).ok())
@@ -400,7 +403,8 @@ fn read_header(value: Bytes, elections: &mut Elections) -> Result<Option<RaftSta
     let mut reader = Reader::new(value);
     reader.read_i16()?;
     reader.read_i64()?;
-    let (mut raft, mut static_voter) = (None, None);
+    let mut raft = None;
+    let mut static_voter = None;
     reader.read_tagged_fields(|tag, reader| {
         if tag == STATIC_VOTER_TAG {
             static_voter = Some(VotersRecord::decode(reader, entry::VOTERS_VERSION)?);

@@ -41,7 +41,8 @@ impl Snapshots {
         });
         let snapshot = snapshot.await.map_err(fatal)?;
         let last_log_id = snapshot.meta.last_log_id;
-        let (fs, dir) = (self.log.host().files.clone(), self.log.dir().to_owned());
+        let fs = self.log.host().files.clone();
+        let dir = self.log.dir().to_owned();
         let saved = blocking(&self.log.host().threads, move || {
             let contents = snapshot::encode(&snapshot)?;
             let keep_from = checkpoints::save(&*fs, &dir, &snapshot, &contents)?;

@@ -188,7 +188,8 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
 
 /// Opens a folder without entries, for a log that other voters have begun.
 pub(crate) fn open_empty(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder, Error> {
-    let (fs, dir) = (&*config.host.files, config.dir.join(LOG_DIR));
+    let fs = &*config.host.files;
+    let dir = config.dir.join(LOG_DIR);
     let open = || {
         disk::make_folder(fs, &dir)?;
         let (_, recovered) = examine(fs, &dir, false)?;
@@ -229,7 +230,8 @@ fn continue_at(
     records: Vec<Record>,
     end: ImportedEnd,
 ) -> Result<(), Error> {
-    let (fs, dir) = (&*config.host.files, config.dir.join(LOG_DIR));
+    let fs = &*config.host.files;
+    let dir = config.dir.join(LOG_DIR);
     let term = u64::try_from(end.epoch.0).unwrap_or(0);
     let last_log_id = Some(log_id(term, 0));
     let last_membership = sole_voter(config, key, last_log_id.filter(|_| end.has_voters))?;
@@ -379,7 +381,9 @@ pub(crate) fn first(
     kafkas: Option<&Path>,
     is_clean: bool,
 ) -> Result<InitialContent, Error> {
-    let (mut found, mut voters, mut end) = (None, None, None);
+    let mut found = None;
+    let mut voters = None;
+    let mut end = None;
     if let Some(kafkas) = kafkas {
         let key = VoterKey {
             id: config.node_id,

@@ -182,7 +182,8 @@ impl RaftStateMachine<Metadata> for StateMachine {
         contents: SnapshotData,
     ) -> io::Result<()> {
         let installed = snapshot::decode(contents.clone())?;
-        let (fs, dir) = (self.log.host().files.clone(), self.log.dir().to_owned());
+        let fs = self.log.host().files.clone();
+        let dir = self.log.dir().to_owned();
         let save = move || {
             let keep_from = checkpoints::save(&*fs, &dir, &installed, &contents)?;
             Ok((installed, keep_from))
@@ -198,7 +199,8 @@ impl RaftStateMachine<Metadata> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
-        let (fs, dir) = (self.log.host().files.clone(), self.log.dir().to_owned());
+        let fs = self.log.host().files.clone();
+        let dir = self.log.dir().to_owned();
         let loaded = blocking(&self.log.host().threads, move || {
             checkpoints::load(&*fs, &dir)
         })

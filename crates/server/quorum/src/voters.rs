@@ -108,7 +108,8 @@ impl Quorum {
     }
 
     async fn remove_voter_inner(&self, key: VoterKey) -> Result<(), Error> {
-        let (key, voters) = (self.member_key(key), self.voter_keys());
+        let key = self.member_key(key);
+        let voters = self.voter_keys();
         if !voters.contains(&key) {
             if self
                 .stored_membership()
@@ -243,7 +244,8 @@ impl Quorum {
     /// So this voter also notices if it cannot reach the leader. Those that did not answer are told, too, and all others if the log
     /// has another address. `tells_all` is for a controller that was removed while it was away: it does not know who leads.
     async fn announce_address(&self, tells_all: bool) {
-        let (key, config) = (self.key(), self.config());
+        let key = self.key();
+        let config = self.config();
         let metrics = self.raft().metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         if config.endpoints.is_empty() || membership.nodes().all(|(node, _)| *node == key) {

@@ -254,7 +254,8 @@ impl Watchdog {
             Vote::new(leadership.term() + 1, other),
             self.log.last_log_id(),
         );
-        let (raft, epoch) = (self.raft.clone(), leadership.term());
+        let raft = self.raft.clone();
+        let epoch = leadership.term();
         // The caller is cancelled as soon as the vote has changed.
         let voting = tokio::spawn(async move {
             if raft
@@ -323,7 +324,8 @@ impl Watchdog {
             return pending().await;
         };
         let mut trust_errors_from = Instant::now() + STALE_ERRORS;
-        let (mut round_trip, mut failures) = (Duration::ZERO, 0);
+        let mut round_trip = Duration::ZERO;
+        let mut failures = 0;
         loop {
             match self.probe(leadership, leader).await {
                 Ok(took) => {

@@ -166,7 +166,8 @@ mod tests {
 
     #[track_caller]
     fn check(answer: Answer, expected: Step) {
-        let (log, mut follower) = (log(), follower());
+        let log = log();
+        let mut follower = follower();
         let asked = follower.next(&log);
         assert_eq!(
             follower.answered(&asked, &answer, &log),
@@ -232,7 +233,8 @@ mod tests {
 
     #[test]
     fn late_answers_change_nothing() {
-        let (log, mut follower) = (log(), follower());
+        let log = log();
+        let mut follower = follower();
         let asked = follower.next(&log);
         let answer = records(40, 6, 38, 10);
         for late in [
@@ -255,7 +257,8 @@ mod tests {
 
     #[test]
     fn refusals_are_followed_by_longer_and_longer_waits() {
-        let (log, mut follower) = (log(), follower());
+        let log = log();
+        let mut follower = follower();
         let asked = follower.next(&log);
         let mut answered = |answer| follower.answered(&asked, &answer, &log);
         for ms in [20, 40, 80, 160, 320, 640, 1000, 1000] {

@@ -409,7 +409,8 @@ impl Leader {
 
     /// Looks for followers that are behind for too long. Once in half of `replica.lag.time.max.ms` is often enough.
     pub fn tick(&mut self, now: Instant) -> Progress {
-        let (end, lag_time_max) = (self.end, self.settings.lag_time_max);
+        let end = self.end;
+        let lag_time_max = self.settings.lag_time_max;
         for follower in self.followers.values_mut() {
             if follower.end.is_some_and(|follower_end| follower_end >= end) {
                 // Nothing has come that it could fetch. From the next record on, its time counts.

@@ -136,9 +136,11 @@ mod tests {
     /// and no transfer that is larger than `max_piece`.
     #[track_caller]
     fn check(users: usize, batch: usize, round_trip_ms: u64, max_piece: usize) {
-        let (start, mut throttle) = (Instant::now(), Throttle::default());
+        let start = Instant::now();
+        let mut throttle = Throttle::default();
         throttle.set_rate(Some(RATE as u64));
-        let (mut ready, mut totals) = (vec![0; users], vec![0; users]);
+        let mut ready = vec![0; users];
+        let mut totals = vec![0; users];
         for ms in 0..20_000 {
             let now = start + Duration::from_millis(ms);
             for user in 0..users {
@@ -178,7 +180,8 @@ mod tests {
 
     #[test]
     fn idle_time_allows_no_burst_and_another_rate_ends_a_pause() {
-        let (start, mut throttle) = (Instant::now(), Throttle::default());
+        let start = Instant::now();
+        let mut throttle = Throttle::default();
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(throttle.allowance(&1, at(0)), Allowance::Unlimited);
         throttle.set_rate(Some(1000));

@@ -44,9 +44,12 @@ pub(crate) fn salvage<T, const WORDS: usize>(
     text: &str,
     read: impl Fn([&str; WORDS]) -> Result<T, Malformed>,
 ) -> (Vec<T>, Option<Damage>) {
-    let (mut entries, mut damage) = (Vec::new(), None);
+    let mut entries = Vec::new();
+    let mut damage = None;
     let mut position = 0;
-    let (mut announced, mut count_at, mut lines) = (None, 0, 0);
+    let mut announced = None;
+    let mut count_at = 0;
+    let mut lines = 0;
     for (i, line) in text.split_inclusive('\n').enumerate() {
         let content = line.trim_end_matches(['\n', '\r']);
         let result = match i {

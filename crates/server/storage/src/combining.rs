@@ -171,7 +171,8 @@ mod tests {
     #[test]
     fn every_job_is_done_once_and_by_one_thread_at_a_time() {
         let combiner = Combiner::default();
-        let (working, done) = (AtomicBool::new(false), AtomicUsize::new(0));
+        let working = AtomicBool::new(false);
+        let done = AtomicUsize::new(0);
         let double = |jobs: Vec<usize>| {
             assert!(!working.swap(true, SeqCst), "two threads work");
             done.fetch_add(jobs.len(), SeqCst);
@@ -181,7 +182,8 @@ mod tests {
         };
         thread::scope(|scope| {
             for t in 0..8 {
-                let (combiner, double) = (&combiner, &double);
+                let combiner = &combiner;
+                let double = &double;
                 scope.spawn(move || {
                     for i in 0..2_000 {
                         assert_eq!(combiner.run(t * 10_000 + i, double), (t * 10_000 + i) * 2);

@@ -362,7 +362,8 @@ fn matches_crc(
     mut piece: Vec<u8>,
 ) -> io::Result<bool> {
     let mut check = BatchCheck::from(position, header.base_offset);
-    let (mut at, mut left) = (position, header.size_in_bytes());
+    let mut at = position;
+    let mut left = header.size_in_bytes();
     while !piece.is_empty() {
         if check.take(&piece, at).is_err() {
             return Ok(false);

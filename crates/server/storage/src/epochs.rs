@@ -34,7 +34,8 @@ impl LeaderEpochs {
 
     /// Lets an epoch start at an offset. Entries that contradict it go. Returns whether anything changed.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
-        let (epoch, start) = (epoch.0, start.0);
+        let epoch = epoch.0;
+        let start = start.0;
         if epoch < 0 || start < 0 {
             return false;
         }

@@ -221,7 +221,8 @@ impl FutureFolder {
         copied: CopiedFile,
         length: u64,
     ) -> Result<u64, Error> {
-        let (source_path, path) = (from.named(name), self.path.join(name));
+        let source_path = from.named(name);
+        let path = self.path.join(name);
         let directory = &*self.directory;
         let not_read = |error: io::Error| from.directory.failed(&source_path, &error);
         let not_written = |error: io::Error| directory.failed(&path, &error);
@@ -275,7 +276,8 @@ impl FutureFolder {
 
     /// From now on, a restart that finds no other log of the partition takes this one.
     pub(crate) fn mark_complete(&self, partition: &TopicPartition) -> Result<(), Error> {
-        let (fs, path) = (&*self.directory.fs, self.path.join(names::MOVE_COMPLETE));
+        let fs = &*self.directory.fs;
+        let path = self.path.join(names::MOVE_COMPLETE);
         let text = format!("{partition}\n");
         // The names of the other files first.
         let marked = fs
@@ -290,7 +292,8 @@ impl FutureFolder {
 
     /// The log goes on without the copy. Should the mark stay, it counts only if the log is lost.
     pub(crate) fn unmark(&self) {
-        let (fs, path) = (&*self.directory.fs, self.path.join(names::MOVE_COMPLETE));
+        let fs = &*self.directory.fs;
+        let path = self.path.join(names::MOVE_COMPLETE);
         let _ = fs::remove_if_exists(fs, &path).and_then(|()| fs.sync_folder(&self.path));
     }
 

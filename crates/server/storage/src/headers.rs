@@ -307,7 +307,8 @@ impl<'a> HeaderScan<'a> {
         position: u32,
         header: &BatchHeader,
     ) -> Result<Doubt, Error> {
-        let (offset, epoch) = (header.base_offset, header.partition_leader_epoch);
+        let offset = header.base_offset;
+        let epoch = header.partition_leader_epoch;
         let next_offset = self.before.next_offset.map(|next| next.max(base));
         let follows = next_offset == Some(offset);
         if follows && self.before.epoch.is_none_or(|before| before == epoch) {
@@ -381,7 +382,8 @@ impl<'a> HeaderScan<'a> {
             files.write_epoch(self.file, base, self.position, epoch)?;
         }
         let offset = self.before.next_offset.and_then(|next| {
-            let (before, batch) = (next.max(base), NumberedBatch::new(self.position, &header));
+            let before = next.max(base);
+            let batch = NumberedBatch::new(self.position, &header);
             // Only where there is no gap: what lies here was flushed, and another replica may know it exactly.
             match judge(Contradiction {
                 before,

@@ -129,7 +129,8 @@ impl Indexes {
     pub(crate) fn add(&mut self, batch: IndexedBatch, interval: u64) {
         self.note_time(batch.max_timestamp, batch.relative_last_offset);
         if u64::from(self.unindexed_bytes) > interval {
-            let (relative_offset, position) = (batch.relative_last_offset, batch.position);
+            let relative_offset = batch.relative_last_offset;
+            let position = batch.position;
             self.offsets.push(OffsetEntry {
                 relative_offset,
                 position,
@@ -216,7 +217,8 @@ pub(crate) fn partition_point<E>(
     mut read: impl FnMut(usize) -> Result<E, crate::Error>,
     before: impl Fn(&E) -> bool,
 ) -> Result<usize, crate::Error> {
-    let (mut low, mut high) = (0, count);
+    let mut low = 0;
+    let mut high = count;
     while low < high {
         let middle = low + (high - low) / 2;
         if before(&read(middle)?) {

@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn the_epoch_counts_until_something_can_be_lost() {
-        let (fs, directory) = (MemoryFileSystem::new(), Path::new(DIRECTORY));
+        let fs = MemoryFileSystem::new();
+        let directory = Path::new(DIRECTORY);
         fs.create_folder(directory).unwrap();
         fs.sync_folder(directory).unwrap();
         check(&fs, None);
@@ -119,10 +120,8 @@ mod tests {
 
     #[test]
     fn a_file_that_is_torn_says_nothing() {
-        let (fs, path) = (
-            MemoryFileSystem::new(),
-            Path::new(DIRECTORY).join(names::LAST_RUN),
-        );
+        let fs = MemoryFileSystem::new();
+        let path = Path::new(DIRECTORY).join(names::LAST_RUN);
         let text = properties::encode_clean_shutdown(BrokerEpoch(42));
         for length in 0..=text.len() {
             fs.plant(&path, text.as_bytes()[..length].to_vec());

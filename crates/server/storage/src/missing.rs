@@ -62,7 +62,8 @@ impl MissingOffsets {
 
     /// How many are not below the log start.
     pub(crate) fn count(&self, log_start: Offset) -> u64 {
-        let (mut counted, mut count) = (log_start.0, 0);
+        let mut counted = log_start.0;
+        let mut count = 0;
         for (from, to) in &self.ranges.lock().all {
             count += u64::try_from(to.saturating_sub(counted.max(*from))).unwrap_or(0);
             counted = counted.max(*to);
@@ -133,11 +134,9 @@ impl Files {
         if !std::mem::take(&mut self.missing.ranges.lock().is_unwritten) {
             return Ok(());
         }
-        let (fs, path, text) = (
-            &*self.directory.fs,
-            self.named(names::MISSING_OFFSETS),
-            self.missing.encode(),
-        );
+        let fs = &*self.directory.fs;
+        let path = self.named(names::MISSING_OFFSETS);
+        let text = self.missing.encode();
         let written = match text.is_empty() {
             true => {
                 fs::remove_if_exists(fs, &path).and_then(|()| fs.sync_folder(&self.folder.read()))

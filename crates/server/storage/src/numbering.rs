@@ -115,7 +115,9 @@ pub(crate) fn judge(contradiction: Contradiction) -> Verdict {
             },
         };
     }
-    let (position, offset, end) = (batch.position, next, next.plus(batch.count));
+    let position = batch.position;
+    let offset = next;
+    let end = next.plus(batch.count);
     match following {
         Some(following) if following == end => Verdict::Was { position, offset },
         Some(following) if following > end => Verdict::Likely {
@@ -148,7 +150,8 @@ mod tests {
                 }
             });
         batches[changed].offset = Offset(to);
-        let (mut before, mut previous) = (Offset(10), None::<NumberedBatch>);
+        let mut before = Offset(10);
+        let mut previous = None::<NumberedBatch>;
         for (i, batch) in batches.iter().enumerate() {
             let next = previous.map_or(before, |previous| previous.offset.plus(previous.count));
             if batch.offset < next || batch.offset > Offset(1000) {

@@ -384,7 +384,8 @@ impl Producers {
 }
 
 fn find_duplicate(state: &ProducerState, header: &BatchHeader) -> Option<BatchSpan> {
-    let (first, last) = (header.base_sequence, header.last_sequence());
+    let first = header.base_sequence;
+    let last = header.last_sequence();
     let same = |batch: &&BatchSpan| batch.first_sequence() == first && batch.last_sequence == last;
     let same_epoch = state.epoch == header.producer_epoch.0;
     same_epoch
@@ -446,7 +447,8 @@ fn check_marker(
     state: &ProducerState,
     transaction_version: i16,
 ) -> Result<(), ProducerError> {
-    let (sent, current) = (header.producer_epoch.0, state.epoch);
+    let sent = header.producer_epoch.0;
+    let current = state.epoch;
     let again = sent == current && (state.transaction_start.is_none() || sent == i16::MAX);
     let fenced = if transaction_version >= 2 {
         sent <= current && !again

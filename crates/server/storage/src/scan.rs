@@ -62,7 +62,8 @@ pub(crate) fn step(bytes: &[u8], expected: &Expected) -> Step {
 }
 
 fn check_offsets(header: &BatchHeader, expected: &Expected) -> Result<(), String> {
-    let (base, last) = (header.base_offset, header.last_offset());
+    let base = header.base_offset;
+    let last = header.last_offset();
     if base < expected.next {
         return Err(format!(
             "a batch at offset {base} stands where {} or more belongs",

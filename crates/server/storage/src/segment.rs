@@ -203,7 +203,8 @@ impl Files {
         const CHUNK: usize = 1 << 20;
         let path = self.path(base, suffix::LOG);
         let to = self.free_name(&self.path(base, &format!("{}.{from}", suffix::LOG)))?;
-        let (log, fs) = (self.log_file(base)?, &*self.directory.fs);
+        let log = self.log_file(base)?;
+        let fs = &*self.directory.fs;
         let copy = || {
             let copy = fs.open(&to, Access::Fresh)?;
             let mut at = 0;
@@ -651,7 +652,8 @@ impl Closed {
         // Damage can put the time of a batch far into the future, which would hold retention up.
         let mut damaged = Vec::new();
         let mut indexes = loop {
-            let (mut indexes, mut newest) = (Indexes::default(), None);
+            let mut indexes = Indexes::default();
+            let mut newest = None;
             let mut headers = HeaderScan::new(&*file, 0, self.size).up_to(self.end);
             while let Some((position, header)) = headers.next(files, self.base)? {
                 if !damaged.contains(&position) {
@@ -741,7 +743,8 @@ pub(crate) fn scan_segment(
                 }
                 buffer.drain(..at);
                 at = 0;
-                let (have, want) = (buffer.len(), needed.max(SCAN_CHUNK).min(left));
+                let have = buffer.len();
+                let want = needed.max(SCAN_CHUNK).min(left);
                 file.read_at(&mut buffer, want - have, u64::from(end.valid) + have as u64)?;
                 if buffer.len() < needed {
                     end.invalid = Some("the file is shorter than it was".to_owned());

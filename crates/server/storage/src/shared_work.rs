@@ -55,7 +55,8 @@ mod tests {
     #[test]
     fn one_run_serves_all_who_came_before_it_began() {
         const WAITING: usize = 20;
-        let (shared, runs) = (SharedWork::default(), AtomicUsize::new(0));
+        let shared = SharedWork::default();
+        let runs = AtomicUsize::new(0);
         let (begin, begun) = mpsc::channel();
         let (finish, finished) = mpsc::channel::<()>();
         thread::scope(|scope| {

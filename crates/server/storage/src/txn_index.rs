@@ -63,10 +63,8 @@ impl IndexDigest {
 
     pub(crate) fn extend(&mut self, entries: &[u8]) {
         for entry in entries.chunks_exact(ENTRY) {
-            let (blocks, block) = (
-                Arc::make_mut(&mut self.blocks),
-                self.length as usize / BLOCK,
-            );
+            let blocks = Arc::make_mut(&mut self.blocks);
+            let block = self.length as usize / BLOCK;
             blocks.resize(block + 1, 0);
             blocks[block] = blocks[block].wrapping_add(crc32c(entry));
             self.length += ENTRY as u32;

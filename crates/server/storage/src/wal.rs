@@ -326,10 +326,8 @@ impl WriteAheadLog {
         segments: Vec<CopiedSegment>,
         files: &[FileName],
     ) -> Result<(), Error> {
-        let (threads, closed) = (
-            self.threads_for(segments.len()),
-            Mutex::new(BTreeSet::new()),
-        );
+        let threads = self.threads_for(segments.len());
+        let closed = Mutex::new(BTreeSet::new());
         parallel::try_each(segments, threads, |CopiedSegment { path, file }| {
             let Some(file) = file.as_ref().and_then(Weak::upgrade) else {
                 closed.lock().insert(path);

@@ -111,7 +111,8 @@ fn it_leaves_the_files_that_separate_syncs_leave() {
         files.retain(|(path, _)| !path.ends_with("meta.properties"));
         (files, fs.syncs() - before)
     };
-    let ((together, few), (separately, many)) = (stop(true), stop(false));
+    let (together, few) = stop(true);
+    let (separately, many) = stop(false);
     assert!(together == separately);
     assert!(
         few < 2 * LOGS as u64 && many >= 4 * LOGS as u64,

@@ -59,7 +59,8 @@ type Pair<'a> = (Option<&'a str>, Option<&'a str>);
 fn put_with(log: &Log, builder: BatchBuilder, records: &[Pair<'_>]) {
     let mut builder = builder;
     for (key, value) in records {
-        let (key, value) = (key.map(str::as_bytes), value.map(str::as_bytes));
+        let key = key.map(str::as_bytes);
+        let value = value.map(str::as_bytes);
         builder
             .append(&NewRecord {
                 timestamp: NOW,
@@ -229,7 +230,8 @@ fn small(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
 fn the_last_record_of_each_key_stays_at_its_offset() {
     let fs = MemoryFileSystem::new();
     let (manager, log) = small(&fs);
-    let (size, segments) = (log.size_in_bytes(), log.segment_count());
+    let size = log.size_in_bytes();
+    let segments = log.segment_count();
     let report = clean(&log, NOW);
     assert_eq!(offsets(&log), (30..40).collect::<Vec<_>>());
     assert_eq!((report.clean_end, report.bytes_before), (Offset(40), size));
@@ -327,7 +329,8 @@ fn the_cleaner_stops_at_an_open_transaction_and_keeps_markers_that_have_records(
 
 /// The offsets of the batches that still have a record.
 fn records_and_markers(log: &Log) -> Vec<i64> {
-    let (mut offsets, mut from) = (Vec::new(), 0);
+    let mut offsets = Vec::new();
+    let mut from = 0;
     while from < log.log_end_offset().0 {
         let found = read_from(log, from).unwrap();
         let batches = Batches::new(Bytes::from(found.chunks.concat())).map(Result::unwrap);
@@ -465,11 +468,9 @@ fn a_table_made_of_the_log_never_changes() {
             }
             log.roll(now_ms).unwrap();
             let expected = table(&committed(&log, 1 << 20).unwrap());
-            let (end, stable, known) = (
-                log.log_end_offset(),
-                log.last_stable_offset(),
-                producers(&log),
-            );
+            let end = log.log_end_offset();
+            let stable = log.last_stable_offset();
+            let known = producers(&log);
             let mut clean_end = Offset(-1);
             loop {
                 let report = clean_with(&cleaner, &log, now_ms).unwrap();
@@ -543,7 +544,8 @@ type Disks = Arc<Mutex<Vec<MemoryFileSystem>>>;
 
 /// Keeps the disk as it is found after a loss of power, and after the death of the process, before each operation to come.
 fn crash_at_every_step(fs: &MemoryFileSystem, disks: &Disks) {
-    let (again, found) = (fs.clone(), Arc::clone(disks));
+    let again = fs.clone();
+    let found = Arc::clone(disks);
     fs.interrupt(0, move || {
         let seed = found.lock().unwrap().len() as u64;
         let crashed = [again.crash(seed), again.crash(seed + 1), again.kill()];

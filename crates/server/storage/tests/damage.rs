@@ -75,7 +75,9 @@ struct Sample {
 fn sample(clean: bool) -> Sample {
     let fs = MemoryFileSystem::new();
     let (manager, log) = fresh(&fs, config());
-    let (mut batches, mut sequence, mut flushed) = (BTreeMap::new(), 0, 0);
+    let mut batches = BTreeMap::new();
+    let mut sequence = 0;
+    let mut flushed = 0;
     for i in 0..60 {
         let epoch = (i / 20) as i32;
         let batch = Batch {
@@ -198,7 +200,8 @@ impl Damage {
 
 /// Base offsets and positions of the batches in a segment's file.
 fn places(content: &[u8]) -> Vec<(i64, usize, usize)> {
-    let (mut places, mut at) = (Vec::new(), 0);
+    let mut places = Vec::new();
+    let mut at = 0;
     while let Ok(header) = BatchHeader::read(&content[at..]) {
         places.push((header.base_offset.0, at, at + header.size_in_bytes()));
         at += header.size_in_bytes();
@@ -210,7 +213,8 @@ type Reader = fn(&Log, i64) -> Result<FetchedRecords, Error>;
 
 /// All that can be had from the log start on, past what is damaged.
 fn read_past_damage(log: &Log, read_from: Reader) -> BTreeMap<i64, Bytes> {
-    let (mut found, mut at) = (BTreeMap::new(), log.log_start_offset());
+    let mut found = BTreeMap::new();
+    let mut at = log.log_start_offset();
     while at < log.log_end_offset() {
         match read_from(log, at.0) {
             Ok(read) if read.size == 0 => break,

@@ -43,14 +43,12 @@ fn a_killed_process_has_lost_nothing() {
     );
 
     // The process was writing the next batch.
-    let (whole, next) = (
-        content(&fs, LOG),
-        Batch {
-            value_bytes: 9000,
-            ..Batch::default()
-        }
-        .stored(6, 0),
-    );
+    let whole = content(&fs, LOG);
+    let next = Batch {
+        value_bytes: 9000,
+        ..Batch::default()
+    }
+    .stored(6, 0);
     for length in (whole.len() + 1..whole.len() + 100).chain([4095, 4096, 8192]) {
         let torn = fs.kill();
         torn.plant(file(LOG), [&whole, &next[..length - whole.len()]].concat());
@@ -100,7 +98,8 @@ fn what_a_kill_cannot_do_counts_as_a_loss() {
     let whole = content(&fs, LOG);
     let last = whole.len() / 6 * 5;
     let zeroed = |range: std::ops::Range<usize>| {
-        let (after, mut bytes) = (fs.kill(), whole.clone());
+        let after = fs.kill();
+        let mut bytes = whole.clone();
         bytes[range].fill(0);
         after.plant(file(LOG), bytes);
         after

@@ -75,7 +75,8 @@ fn one_wrong_bit_costs_one_batch_and_no_offset() {
             .flat_map(|batch| (8..12).chain(17..size).map(move |byte| (batch, byte)))
         {
             let context = format!("{stop:?}, {durability:?}, byte {byte} of batch {batch}");
-            let (fs, mut bytes) = (fs.kill(), whole.clone());
+            let fs = fs.kill();
+            let mut bytes = whole.clone();
             bytes[batch * size + byte] ^= 0x10;
             fs.plant(file(LOG), bytes);
             let (manager, log) = fresh(&fs, with(durability));
@@ -131,7 +132,8 @@ fn a_sector_of_zeros_after_a_power_cut_is_a_hole() {
         3 * size..next_sector(3 * size),
         next_sector(3 * size)..next_sector(3 * size) + 512,
     ] {
-        let (fs, mut bytes) = (fs.kill(), whole.clone());
+        let fs = fs.kill();
+        let mut bytes = whole.clone();
         bytes[zeros].fill(0);
         fs.plant(file(LOG), bytes);
         let (manager, log) = fresh(&fs, with(Durability::Flush));
@@ -167,7 +169,8 @@ fn zeros_at_the_end_after_a_power_cut_are_a_torn_batch() {
     for batch in [Batch::default(), compressed] {
         let (fs, whole) = stopped(Stop::PowerCut, batch);
         for written in whole.len() / 10 * 9..whole.len() {
-            let (fs, mut bytes) = (fs.kill(), whole.clone());
+            let fs = fs.kill();
+            let mut bytes = whole.clone();
             bytes[written..].fill(0);
             let left = if bytes == whole { 10 } else { 9 };
             fs.plant(file(LOG), bytes);

@@ -35,7 +35,8 @@ struct Answers {
 }
 
 fn answers(log: &Log) -> Answers {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let start = log.log_start_offset();
+    let end = log.log_end_offset();
     log.set_high_watermark(end);
     let batches: Vec<_> = stored_batches(log)
         .into_values()
@@ -77,13 +78,15 @@ fn answers(log: &Log) -> Answers {
 /// Two producers take turns, so a transaction is open wherever a segment ends. Every third one is aborted.
 fn transact(log: &Log, numbers: std::ops::Range<i32>) {
     for number in numbers {
-        let (epoch, producer) = (LeaderEpoch(number / 8), i64::from(number % 2));
+        let epoch = LeaderEpoch(number / 8);
+        let producer = i64::from(number % 2);
         let mut builder = Batch {
             transactional: true,
             ..Batch::by(producer, 0, number / 2, 1)
         }
         .builder();
-        let (timestamp, key) = (NOW + i64::from(number * 7 % 37), [number as u8 % 23]);
+        let timestamp = NOW + i64::from(number * 7 % 37);
+        let key = [number as u8 % 23];
         builder
             .append(&NewRecord {
                 timestamp,
@@ -143,13 +146,11 @@ struct Sample {
 
 impl Sample {
     fn new(is_compacted: bool, is_orderly: bool) -> Self {
-        let (fs, config) = (
-            MemoryFileSystem::new(),
-            LogConfig {
-                compact: is_compacted,
-                ..config()
-            },
-        );
+        let fs = MemoryFileSystem::new();
+        let config = LogConfig {
+            compact: is_compacted,
+            ..config()
+        };
         let (manager, log) = fresh(&fs, config);
         transact(&log, 0..17);
         manager.shutdown(BrokerEpoch(1)).unwrap();
@@ -273,7 +274,8 @@ fn no_accident_to_a_compacted_log_changes_an_answer() {
 }
 
 fn harm_each_file(is_compacted: bool, is_orderly: bool) {
-    let (sample, mut random) = (Sample::new(is_compacted, is_orderly), Random(1));
+    let sample = Sample::new(is_compacted, is_orderly);
+    let mut random = Random(1);
     for (path, content) in sample
         .fs
         .files()
@@ -292,7 +294,8 @@ fn harm_each_file(is_compacted: bool, is_orderly: bool) {
                 .map(|older| ("older".to_owned(), Some(older.clone()))),
         );
         for _ in 0..cases(2).min(content.len() as u64) {
-            let (at, mut changed) = (random.below(content.len() as u64) as usize, content.clone());
+            let at = random.below(content.len() as u64) as usize;
+            let mut changed = content.clone();
             // Other tests change the bytes of a batch that no checksum covers.
             changed[if is_log { 17 + at % 44 } else { at }] ^= 1 << random.below(8);
             variants.extend([
@@ -327,7 +330,8 @@ fn no_changed_bit_of_a_checkpoint_or_the_last_index_moves_the_ends() {
     for (path, content) in sample.fs.files() {
         if path == last_index || path.to_string_lossy().ends_with("offset-checkpoint") {
             for bit in 0..content.len() * 8 {
-                let (fs, mut changed) = (sample.fs.kill(), content.clone());
+                let fs = sample.fs.kill();
+                let mut changed = content.clone();
                 changed[bit / 8] ^= 1 << (bit % 8);
                 fs.plant(&path, changed);
                 let (manager, log) = fresh(&fs, sample.config);
@@ -503,14 +507,12 @@ fn what_another_program_has_deleted_or_compacted_is_no_loss() {
         assert!(log.delete_old_segments(NOW).unwrap() > 0);
     };
     for change in [delete, compact] {
-        let (fs, config) = (
-            sample.fs.kill(),
-            LogConfig {
-                compact: true,
-                segment_bytes: ByteCount(3000),
-                ..config()
-            },
-        );
+        let fs = sample.fs.kill();
+        let config = LogConfig {
+            compact: true,
+            segment_bytes: ByteCount(3000),
+            ..config()
+        };
         let (manager, log) = fresh(&fs, config);
         change(&log);
         let expected = answers(&log);
@@ -620,7 +622,8 @@ fn a_shorter_copy_from_before_a_compaction_is_replaced_as_a_whole() {
 #[test]
 fn a_damaged_timestamp_does_not_hold_retention_up_when_the_index_is_made_anew() {
     let sample = Sample::new(false, true);
-    let (fs, first) = (sample.fs.kill(), &sample.segments()[0]);
+    let fs = sample.fs.kill();
+    let first = &sample.segments()[0];
     let mut bytes = content(&fs, &format!("{first}.log"));
     // The highest byte of the first batch's maximum timestamp.
     bytes[35] ^= 1;
@@ -632,7 +635,8 @@ fn a_damaged_timestamp_does_not_hold_retention_up_when_the_index_is_made_anew() 
 
 #[test]
 fn the_scrubber_restores_an_open_segment_that_an_older_copy_has_replaced() {
-    let (fs, name) = (MemoryFileSystem::new(), "00000000000000000000.log");
+    let fs = MemoryFileSystem::new();
+    let name = "00000000000000000000.log";
     let (manager, log) = fresh(&fs, config());
     append_many(&log, 1);
     let older = content(&fs, name);

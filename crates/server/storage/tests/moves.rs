@@ -52,7 +52,8 @@ fn finish(manager: &LogManager) -> MoveProgress {
 
 /// All bytes from the log start on.
 fn bytes_of(log: &Log) -> Vec<u8> {
-    let (mut bytes, mut at) = (Vec::new(), log.log_start_offset());
+    let mut bytes = Vec::new();
+    let mut at = log.log_start_offset();
     while at < log.log_end_offset() {
         let found = read_from(log, at.0).unwrap();
         assert!(found.size > 0, "nothing at {at}");
@@ -347,7 +348,8 @@ fn a_log_with_the_longest_name_goes_on_moving_after_a_restart() {
 #[test]
 fn a_repair_during_the_move_reaches_the_copy() {
     let (fs, manager, log, ids) = sample();
-    let (expected, name) = (bytes_of(&log), "00000000000000000000.log");
+    let expected = bytes_of(&log);
+    let name = "00000000000000000000.log";
     let mut bytes = content(&fs, name);
     bytes[5 * Batch::default().bytes().len() + 70] ^= 1;
     overwrite(&fs, name, &bytes);
@@ -380,9 +382,8 @@ fn compaction_waits_for_the_move_and_gives_way_to_it() {
             compact: true,
             ..config()
         });
-        let (size, candidate) = (log.size_in_bytes(), || {
-            Candidate::of(&log, rules, NOW).unwrap().unwrap()
-        });
+        let size = log.size_in_bytes();
+        let candidate = || Candidate::of(&log, rules, NOW).unwrap().unwrap();
         let mut step = 0;
         let mut move_in_between = |_| {
             if step == steps * 5 {

@@ -16,7 +16,8 @@ fn stored(log: &Log) -> BTreeMap<i64, Bytes> {
 type Reader = fn(&Log, i64) -> Result<FetchedRecords, Error>;
 
 fn stored_from(log: &Log, from: i64, read_from: Reader) -> BTreeMap<i64, Bytes> {
-    let (mut batches, mut at) = (BTreeMap::new(), from);
+    let mut batches = BTreeMap::new();
+    let mut at = from;
     while at < log.log_end_offset().0 {
         let found = read_from(log, at).unwrap();
         assert!(found.size > 0, "nothing at {at}");
@@ -50,7 +51,8 @@ fn follow(log: &Log, leader: &BTreeMap<i64, Bytes>) {
 
 /// Each batch of a file, with its offset and position.
 fn places(content: &[u8]) -> Vec<(i64, usize)> {
-    let (mut places, mut at) = (Vec::new(), 0);
+    let mut places = Vec::new();
+    let mut at = 0;
     while let Ok(header) = BatchHeader::read(&content[at..]) {
         places.push((header.base_offset.0, at));
         at += header.size_in_bytes();

@@ -168,7 +168,8 @@ fn a_reader_finds_all_as_it_was_or_all_as_it_is() {
             for step in 0.. {
                 let (fs, manager, log) = restarted(&disk);
                 fs.interrupt(step, {
-                    let (manager, log) = (Arc::clone(&manager), Arc::clone(&log));
+                    let manager = Arc::clone(&manager);
+                    let log = Arc::clone(&log);
                     move || change(&manager, &log)
                 });
                 let found = look(&log);

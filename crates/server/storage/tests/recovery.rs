@@ -134,7 +134,8 @@ fn live(
             model.flushed = model.end;
         }
         _ => {
-            let (records, id) = (random.below(3) as i64 + 1, random.below(4) as i64);
+            let records = random.below(3) as i64 + 1;
+            let id = random.below(4) as i64;
             let sequence = sequences.entry(id).or_default();
             let batch = Batch {
                 timestamp: random.below(1000) as i64,
@@ -289,7 +290,8 @@ fn a_killed_process_loses_nothing() {
         let mut random = Random(seed);
         let fs = MemoryFileSystem::new();
         let (manager, log) = fresh(&fs, config());
-        let (mut model, mut sequences) = (Model::default(), BTreeMap::new());
+        let mut model = Model::default();
+        let mut sequences = BTreeMap::new();
         for _ in 0..200 {
             live(&mut random, &manager, &log, &mut model, &mut sequences);
         }
@@ -327,7 +329,8 @@ fn meanwhile(what: Meanwhile, log: &Log, model: &mut Model) {
 #[test]
 fn what_is_done_between_the_steps_of_a_flush_is_kept() {
     // Enough for some entries of the indexes, but not for a second segment.
-    let (before, again) = (5, 2);
+    let before = 5;
+    let again = 2;
     let things = [
         Meanwhile::Append(1),
         Meanwhile::Append(12),
@@ -348,7 +351,8 @@ fn what_is_done_between_the_steps_of_a_flush_is_kept() {
                 }
                 assert_eq!(log.segment_count(), 1);
                 fs.interrupt(steps, {
-                    let (log, model) = (Arc::clone(&log), Arc::clone(&model));
+                    let log = Arc::clone(&log);
+                    let model = Arc::clone(&model);
                     move || meanwhile(what, &log, &mut model.lock().unwrap())
                 });
                 let mut flushed = log.log_end_offset().0;
@@ -395,7 +399,8 @@ fn a_clean_shutdown_needs_no_recovery() {
         let mut random = Random(seed);
         let fs = MemoryFileSystem::new();
         let (manager, log) = fresh(&fs, config());
-        let (mut model, mut sequences) = (Model::default(), BTreeMap::new());
+        let mut model = Model::default();
+        let mut sequences = BTreeMap::new();
         for _ in 0..200 {
             live(&mut random, &manager, &log, &mut model, &mut sequences);
         }

@@ -52,7 +52,8 @@ fn sample() -> (MemoryFileSystem, BTreeMap<i64, Bytes>, Facts) {
         }
     }
     log.set_high_watermark(log.log_end_offset());
-    let (batches, facts) = (stored(&log), Facts::of(&log));
+    let batches = stored(&log);
+    let facts = Facts::of(&log);
     manager.checkpoint_high_watermarks().unwrap();
     (fs, batches, facts)
 }
@@ -90,7 +91,8 @@ impl Facts {
 
 /// All that can be read. So all damage is met.
 fn stored(log: &Log) -> BTreeMap<i64, Bytes> {
-    let (mut batches, mut at) = (BTreeMap::new(), log.log_start_offset());
+    let mut batches = BTreeMap::new();
+    let mut at = log.log_start_offset();
     while at < log.log_end_offset() {
         match read_from(log, at.0) {
             Ok(found) if found.size == 0 => break,
@@ -125,7 +127,8 @@ fn fetch(leader: &BTreeMap<i64, Bytes>, from: Offset, count: usize) -> Bytes {
 
 /// Does what a follower does. Nothing that could be read is gone meanwhile. Returns how many gaps there were.
 fn repair(log: &Log, leader: &BTreeMap<i64, Bytes>, random: &mut Random) -> usize {
-    let (mut readable, mut gaps) = (stored(log), 0);
+    let mut readable = stored(log);
+    let mut gaps = 0;
     while let Some(gap) = log.first_gap().unwrap() {
         gaps += 1;
         if !log.end_before_gap(gap).unwrap() {
@@ -152,7 +155,8 @@ fn repair(log: &Log, leader: &BTreeMap<i64, Bytes>, random: &mut Random) -> usiz
 
 /// The batches of a segment whose leader epoch lies in a range of its bytes, and cannot be had from the neighbours.
 fn doubtful_epochs(content: &[u8], hit: Range<usize>) -> Vec<i64> {
-    let (mut headers, mut at) = (Vec::new(), 0);
+    let mut headers = Vec::new();
+    let mut at = 0;
     while let Ok(header) = BatchHeader::read(&content[at..]) {
         headers.push((at, header));
         at += header.size_in_bytes();
@@ -183,7 +187,8 @@ fn check(
 ) {
     let mut found = stored(log);
     for base in doubtful_epochs {
-        let (found, leader) = (found.get_mut(base).unwrap(), &leader[base]);
+        let found = found.get_mut(base).unwrap();
+        let leader = &leader[base];
         *found = [&found[..12], &leader[12..16], &found[16..]]
             .concat()
             .into();

@@ -56,10 +56,8 @@ pub(crate) struct Scarce {
 impl FileSystem for Scarce {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn LogFile>> {
         let _descriptor = self.descriptors.take()?;
-        let (file, syncs) = (
-            self.files.open(path, access)?,
-            self.descriptors.syncs.clone(),
-        );
+        let file = self.files.open(path, access)?;
+        let syncs = self.descriptors.syncs.clone();
         Ok(Arc::new(ScarceFile {
             file,
             syncs,

@@ -32,11 +32,13 @@ fn each_damaged_batch_is_found_once() {
     manager.shutdown(BrokerEpoch(1)).unwrap();
     let size = Batch::default().bytes().len();
     for name in segments(&fs) {
-        let (whole, base) = (content(&fs, &name), name[..20].parse::<i64>().unwrap());
+        let whole = content(&fs, &name);
+        let base = name[..20].parse::<i64>().unwrap();
         for (batch, byte) in
             (0..whole.len() / size).flat_map(|batch| [11, 18, 30, 70].map(|byte| (batch, byte)))
         {
-            let (fs, mut bytes) = (fs.kill(), whole.clone());
+            let fs = fs.kill();
+            let mut bytes = whole.clone();
             let (manager, log) = fresh(&fs, config());
             bytes[batch * size + byte] ^= 4;
             overwrite(&fs, &name, &bytes);

@@ -136,7 +136,8 @@ fn finding_costs_the_same_however_much_it_is() {
 fn what_was_found_survives_its_segment_and_its_log() {
     let (manager, log) = filled(&MemoryFileSystem::new());
     let expected = found(log.find(all_from(0)).unwrap());
-    let (first, second) = (find(&log, 0), find(&log, 0));
+    let first = find(&log, 0);
+    let second = find(&log, 0);
     log.set_config(mainstem_storage::LogConfig {
         retention_ms: Some(Duration::ZERO),
         ..config()
@@ -208,7 +209,8 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
             verify_crc_on_read,
             ..options(&fs)
         });
-        let (first, other) = (find(&log, 0), find(&log, 0));
+        let first = find(&log, 0);
+        let other = find(&log, 0);
         let file = fs.open(&file(FIRST), Access::Existing).unwrap();
         file.set_len((second + cut) as u64).unwrap();
         for records in [first, other] {
@@ -346,7 +348,8 @@ fn only_what_this_process_has_appended_or_read_is_sent_without_a_check() {
     let fs = MemoryFileSystem::new();
     let (manager, log) = with_long_batch(&fs);
     let send_all = |log: &Log| {
-        let (mut records, mut sent) = (find_cached(log), Vec::new());
+        let mut records = find_cached(log);
+        let mut sent = Vec::new();
         while !records.is_empty() {
             sent.extend(send_piece(&mut records)?);
         }
@@ -372,8 +375,9 @@ fn what_has_left_the_cache_is_checked_again_even_within_a_batch() {
     for is_damaged in [false, true] {
         let fs = MemoryFileSystem::new();
         let (_manager, log) = with_long_batch(&fs);
-        let (mut records, mut other, mut bytes) =
-            (find_cached(&log), find_cached(&log), content(&fs, FIRST));
+        let mut records = find_cached(&log);
+        let mut other = find_cached(&log);
+        let mut bytes = content(&fs, FIRST);
         let front = send_piece(&mut records).unwrap();
         fs.set_cold(true);
         bytes[900_000] ^= u8::from(is_damaged);

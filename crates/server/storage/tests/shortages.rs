@@ -48,7 +48,8 @@ fn is_refused<T>(result: &Result<T, Error>) -> bool {
 
 #[test]
 fn there_may_be_more_partitions_than_descriptors() {
-    let (files, descriptors) = (MemoryFileSystem::new(), Descriptors::limited_to(20));
+    let files = MemoryFileSystem::new();
+    let descriptors = Descriptors::limited_to(20);
     let manager = try_open(scarce(&files, &descriptors), config()).unwrap();
     for round in 0..3 {
         for index in 0..150 {
@@ -84,7 +85,8 @@ fn there_may_be_more_partitions_than_descriptors() {
 
 #[test]
 fn without_any_descriptor_requests_are_refused_and_the_directory_stays() {
-    let (files, descriptors) = (MemoryFileSystem::new(), Descriptors::limited_to(100));
+    let files = MemoryFileSystem::new();
+    let descriptors = Descriptors::limited_to(100);
     let config = LogConfig {
         durability: Durability::Flush,
         ..config()
@@ -133,7 +135,8 @@ fn without_any_descriptor_requests_are_refused_and_the_directory_stays() {
 fn what_was_acknowledged_survives_every_shortage() {
     const LOGS: usize = 12;
     for seed in 0..40 {
-        let (mut random, mut files) = (Random(seed), MemoryFileSystem::new());
+        let mut random = Random(seed);
+        let mut files = MemoryFileSystem::new();
         let descriptors = Descriptors::default();
         let mut acknowledged = [0i64; LOGS];
         let mut refused = 0;

@@ -211,8 +211,9 @@ pub fn sent_from(log: &Log, from: i64) -> Result<FetchedRecords, Error> {
             RecordLocation::Memory(found) => return Ok(found),
             RecordLocation::File(records) => records,
         };
-        let (size, base_offset, next_offset) =
-            (records.len(), records.base_offset(), records.next_offset());
+        let size = records.len();
+        let base_offset = records.base_offset();
+        let next_offset = records.next_offset();
         match records.read_all() {
             Ok(bytes) => {
                 let chunks = vec![bytes];

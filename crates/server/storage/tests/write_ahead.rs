@@ -28,10 +28,8 @@ fn flushed() -> LogConfig {
 }
 
 fn make(manager: &LogManager, index: i32, topic: u128) -> Arc<Log> {
-    let (partition, topic_id) = (
-        TopicPartition::new("orders", index),
-        Some(TopicId(uuid::Uuid::from_u128(topic))),
-    );
+    let partition = TopicPartition::new("orders", index);
+    let topic_id = Some(TopicId(uuid::Uuid::from_u128(topic)));
     manager
         .get_or_create(
             CreateLog {
@@ -92,7 +90,8 @@ fn offsets_on(fs: &MemoryFileSystem) -> Vec<i64> {
 fn logs_that_wait_together_share_one_sync() {
     let fs = MemoryFileSystem::new();
     let (_manager, logs) = sample_with(options(&fs), 20);
-    let (before, (done, outcomes)) = (fs.syncs(), mpsc::channel());
+    let before = fs.syncs();
+    let (done, outcomes) = mpsc::channel();
     logs.iter().for_each(|log| append_many(log, 1));
     let others = logs[1..].to_vec();
     // They ask while the round of the first is at work.
@@ -119,7 +118,8 @@ fn logs_that_wait_together_share_one_sync() {
 fn a_batch_of_flushes_takes_one_sync() {
     let fs = MemoryFileSystem::new();
     let (_manager, logs) = sample_with(options(&fs), 20);
-    let (before, (done, outcomes)) = (fs.syncs(), mpsc::channel());
+    let before = fs.syncs();
+    let (done, outcomes) = mpsc::channel();
     mainstem_storage::batch_flushes(move || {
         for log in logs {
             append_many(&log, 1);
@@ -188,7 +188,8 @@ fn a_crash_at_any_step_of_a_replay_loses_nothing() {
             } else {
                 worst_crash(&fs)
             };
-            let ((sender, disks), disk) = (mpsc::channel(), after.clone());
+            let (sender, disks) = mpsc::channel();
+            let disk = after.clone();
             after.interrupt(skip, move || {
                 sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap()
             });
@@ -233,7 +234,8 @@ fn a_start_that_cannot_replay_keeps_the_copies() {
 #[test]
 fn whatever_a_loss_of_power_leaves_in_a_segment_is_replaced() {
     let (fs, _manager, _logs) = sample();
-    let (whole, random) = (content(&fs, SEGMENT), &mut Random(3));
+    let whole = content(&fs, SEGMENT);
+    let random = &mut Random(3);
     let synced = Batch::default().bytes().len();
     for case in 0..cases(60) {
         let mut bytes = whole.clone();
@@ -345,7 +347,8 @@ fn what_another_program_has_written_since_stays() {
 #[test]
 fn what_another_program_has_compacted_since_stays() {
     let (fs, _manager, _logs) = sample();
-    let (after, compacted) = (fs.crash(1), Batch::default().stored(5, 0).to_vec());
+    let after = fs.crash(1);
+    let compacted = Batch::default().stored(5, 0).to_vec();
     after.plant(file(SEGMENT), compacted.clone());
     after.plant(
         file("00000000000000000006.log"),
@@ -582,10 +585,8 @@ fn a_lost_file_costs_nothing_after_a_kill_and_is_a_known_loss_after_a_power_cut(
             }
             let manager = open(&after, flushed());
             let log = manager.get(&partition()).unwrap();
-            let (read, missing) = (
-                stored_batches(&log).len() as u64,
-                log.damage().missing_offsets,
-            );
+            let read = stored_batches(&log).len() as u64;
+            let missing = log.damage().missing_offsets;
             assert_eq!((read + missing, missing > 0), (7, has_lost), "case {case}");
         }
     }

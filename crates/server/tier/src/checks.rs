@@ -28,7 +28,8 @@ impl Archive {
                 .map(String::from)
                 .collect();
             let mut walk = Walk::new(&manifest.entries, offsets.start);
-            let (mut intact_end, mut downloaded) = (offsets.start, 0);
+            let mut intact_end = offsets.start;
+            let mut downloaded = 0;
             let check = async {
                 while intact_end < offsets.end
                     && let Some(entry) = self.next_object(&mut walk).await?
@@ -66,7 +67,8 @@ impl Archive {
         manifest: &'a Manifest,
     ) -> Pending<'a, Vec<(Range<Offset>, Error)>> {
         Box::pin(async move {
-            let (mut walk, mut losses) = (Walk::new(&manifest.entries, manifest.start), Vec::new());
+            let mut walk = Walk::new(&manifest.entries, manifest.start);
+            let mut losses = Vec::new();
             while let Some(entry) = walk.next() {
                 let result = match entry.is_page() {
                     true => self.page(&entry).await.map(|entries| walk.enter(&entries)),

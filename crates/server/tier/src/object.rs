@@ -185,7 +185,8 @@ impl ObjectBuilder {
             .fold(NO_TIMESTAMP, i64::max);
         let size = content.len();
         Index { blocks, aborted }.write(&mut content);
-        let (index, index_end) = (Extent::of(&content, size), content.len());
+        let index = Extent::of(&content, size);
+        let index_end = content.len();
         content.extend_from_slice(&producers);
         let entry = Entry {
             start: offsets.start,

@@ -168,7 +168,8 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
                 .to_owned(),
         );
     }
-    let (total, local) = (Retention::configured(topic), Retention::local(topic));
+    let total = Retention::configured(topic);
+    let local = Retention::local(topic);
     let text = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
     for (unit, total, local, lag) in [
         (
@@ -179,10 +180,8 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
         ),
         ("ms", total.ms, local.ms, topic.remote_copy_lag_ms),
     ] {
-        let (of_total, of_local) = (
-            format!("`retention.{unit}={}`", text(total)),
-            format!("`local.retention.{unit}={}`", text(local)),
-        );
+        let of_total = format!("`retention.{unit}={}`", text(total));
+        let of_local = format!("`local.retention.{unit}={}`", text(local));
         if local.unwrap_or(u64::MAX) > total.unwrap_or(u64::MAX) {
             return Err(format!(
                 "{of_local} keeps more than {of_total}; lower it, or set it to -2"

@@ -34,7 +34,9 @@ impl Archive {
             } else {
                 manifest.start
             };
-            let (folder, mut token, mut deleted) = (format!("{}/objects", self.folder), None, 0);
+            let folder = format!("{}/objects", self.folder);
+            let mut token = None;
+            let mut deleted = 0;
             loop {
                 let page = self.store.list_page(&folder, token).await?;
                 let mut objects: Vec<_> = page
@@ -75,10 +77,8 @@ impl Archive {
         manifest: &Manifest,
         starts: RangeInclusive<Offset>,
     ) -> Result<BTreeSet<Arc<str>>, Error> {
-        let (mut walk, mut live) = (
-            Walk::new(&manifest.entries, starts.start().plus(-1)),
-            BTreeSet::new(),
-        );
+        let mut walk = Walk::new(&manifest.entries, starts.start().plus(-1));
+        let mut live = BTreeSet::new();
         walk.enter(&manifest.set_aside);
         while let Some(entry) = walk.find(|entry| entry.start <= *starts.end()) {
             if entry.is_page() {

@@ -196,7 +196,8 @@ async fn one_replica_downloads_an_object_and_the_others_still_find_it_missing() 
 
 #[tokio::test(start_paused = true)]
 async fn both_checks_find_each_flipped_byte_and_each_truncation() {
-    let (archive, mut object) = (archive().await, ObjectBuilder::new(Offset::ZERO, 0, 0));
+    let archive = archive().await;
+    let mut object = ObjectBuilder::new(Offset::ZERO, 0, 0);
     object.push(&[Bytes::copy_from_slice(
         &storage::empty_batch(Offset::ZERO, 4, LeaderEpoch(0)).to_bytes(),
     )]);

@@ -248,7 +248,8 @@ impl Shard {
         let Some((id, entry)) = owner else {
             return (Resolution::Unknown, Offset::ZERO);
         };
-        let (id, after) = (id.clone(), entry.written_to);
+        let id = id.clone();
+        let after = entry.written_to;
         let resolution = entry.history.resolve(&entry.transaction, inquiry);
         if resolution.is_none() {
             *out = self.abort(now, &id);

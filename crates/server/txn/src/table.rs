@@ -89,7 +89,8 @@ impl Table {
         after: Option<&Text>,
         now_ms: i64,
     ) -> (Page, Offset) {
-        let (mut listings, mut read_to) = (Vec::new(), Offset::ZERO);
+        let mut listings = Vec::new();
+        let mut read_to = Offset::ZERO;
         let next = self.visit_page(
             after,
             |id,
@@ -99,7 +100,8 @@ impl Table {
                  ..
              }| {
                 if filter.matches(transaction, now_ms) {
-                    let (producer_id, state) = (transaction.producer.id, transaction.state);
+                    let producer_id = transaction.producer.id;
+                    let state = transaction.state;
                     listings.push(Listing {
                         id: id.clone(),
                         producer_id,

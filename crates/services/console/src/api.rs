@@ -185,7 +185,8 @@ impl VisibleCluster {
             Box::pin(access.admin.list_groups(&filter)),
             Sampler::ensure_running(&access.console),
         );
-        let (topics, listed) = (topics?, listed?);
+        let topics = topics?;
+        let listed = listed?;
         // With Describe on the cluster, a broker lists groups whose offsets the caller may not see.
         let rights = listed
             .found

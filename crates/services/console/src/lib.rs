@@ -80,7 +80,8 @@ pub async fn serve(
         .allowed_hosts
         .extend(all().filter_map(|it| Some(it.provider.as_ref()?.console_host())));
     let names: Vec<_> = all().map(|it| it.name.clone()).collect();
-    let (port, stopping) = (listener.local_addr()?.port(), watch::Sender::new(false));
+    let port = listener.local_addr()?.port();
+    let stopping = watch::Sender::new(false);
     let (security, mut routes) = site(
         settings,
         login::Sessions::new(port),
@@ -89,10 +90,8 @@ pub async fn serve(
     );
     options.security = security;
     for other in others {
-        let (prefix, sessions) = (
-            format!("/clusters/{}", other.name),
-            login::Sessions::new(port).of_cluster(&other.name),
-        );
+        let prefix = format!("/clusters/{}", other.name);
+        let sessions = login::Sessions::new(port).of_cluster(&other.name);
         let (security, mounted) = site(other, sessions, names.clone(), stopping.clone());
         routes = routes.mount(prefix, security, mounted);
     }
@@ -112,7 +111,8 @@ fn site(
     cluster_names: Vec<String>,
     stopping: watch::Sender<bool>,
 ) -> (web::Security, Routes) {
-    let (sessions, mut security) = (Arc::new(sessions), settings.security.clone());
+    let sessions = Arc::new(sessions);
+    let mut security = settings.security.clone();
     if let Some(login) = &mut security.login {
         login.browser_sessions = Some(Arc::clone(&sessions) as _);
     }

@@ -184,7 +184,8 @@ async fn forward(
     }
     let mut client = web::Client::new();
     (client.timeout, client.tls) = (Some(TIMEOUT), upstream.tls.clone());
-    let (mut authorization, administrator) = (None, [Operation::Alter.on_cluster()]);
+    let mut authorization = None;
+    let administrator = [Operation::Alter.on_cluster()];
     if let Some(credentials) = caller.credentials() {
         match upstream.judges_callers(&client).await? {
             true => authorization = Some(credentials.to_header()),

@@ -268,7 +268,8 @@ impl Rule {
     }
 
     fn problem(&self, modes: [&str; 3]) -> Option<String> {
-        let (name, mode) = (self.text("name"), self.text("mode"));
+        let name = self.text("name");
+        let mode = self.text("mode");
         let is_name = name.starts_with(|first: char| first.is_alphabetic() || first == '_')
             && name
                 .chars()

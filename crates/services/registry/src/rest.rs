@@ -161,7 +161,8 @@ async fn respond(
     pattern: &'static str,
     handler: Handler,
 ) -> Response {
-    let (media_type, started) = (media_type(&request), Instant::now());
+    let media_type = media_type(&request);
+    let started = Instant::now();
     let result = match Call::new(Arc::clone(&shared), request, pattern).await {
         Ok(call) => answer(call, handler).await,
         Err(error) => Err(error),

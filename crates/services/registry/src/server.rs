@@ -98,7 +98,8 @@ pub(crate) struct Shared {
 impl Server {
     /// Connects to the cluster, creates or checks the topic, and reads it.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
-        let (after, topic) = (settings.init_timeout, settings.topic.name.clone());
+        let after = settings.init_timeout;
+        let topic = settings.topic.name.clone();
         let started = timeout(after, Box::pin(Self::load(settings))).await;
         started.unwrap_or(Err(Error::Timeout {
             topic,
@@ -192,8 +193,9 @@ impl Shared {
         state: &Arc<State>,
         work: impl FnOnce(Decider<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (shared, state, (sender, result)) =
-            (Arc::clone(self), Arc::clone(state), oneshot::channel());
+        let shared = Arc::clone(self);
+        let state = Arc::clone(state);
+        let (sender, result) = oneshot::channel();
         self.run_parser(Box::new(move || {
             drop(sender.send(work(shared.decider(&state))))
         }))
@@ -229,7 +231,8 @@ impl Shared {
     }
 
     fn timeout_error(&self) -> Error {
-        let (topic, after) = (self.settings.topic.name.clone(), self.settings.timeout);
+        let topic = self.settings.topic.name.clone();
+        let after = self.settings.timeout;
         Error::Timeout {
             topic,
             after,

@@ -445,7 +445,8 @@ impl<'a> Reader<'a> {
             return Err(Refusal::new("kafkastore.connection.url", zookeeper, reason));
         }
         // Each address can begin with its security protocol, as in `SSL://broker:9093`.
-        let (servers, mut addresses) = (self.text(key).unwrap_or("localhost:9092"), Vec::new());
+        let servers = self.text(key).unwrap_or("localhost:9092");
+        let mut addresses = Vec::new();
         let protocol = self
             .text("kafkastore.security.protocol")
             .unwrap_or("PLAINTEXT");
@@ -604,10 +605,8 @@ impl<'a> Reader<'a> {
             ..group::Config::new(group_id)
         };
         if group.heartbeat_interval >= group.session_timeout {
-            let (key, value) = (
-                "kafkagroup.heartbeat.interval.ms",
-                group.heartbeat_interval.as_millis().to_string(),
-            );
+            let key = "kafkagroup.heartbeat.interval.ms";
+            let value = group.heartbeat_interval.as_millis().to_string();
             return Err(Refusal::new(
                 key,
                 &value,

@@ -60,10 +60,8 @@ impl Fixture {
 
     fn try_start(&self, settings: Settings) -> Result<TestServer<'_>, Error> {
         self.runtime.block_on(async {
-            let (server, listener) = (
-                Server::start(settings).await?,
-                TcpListener::bind("127.0.0.1:0").await.unwrap(),
-            );
+            let server = Server::start(settings).await?;
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let url =
                 web::Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
             let (stop, stopped) = oneshot::channel::<()>();
@@ -93,7 +91,8 @@ impl Fixture {
             let producer = Producer::new(&self.cluster().await, producer::Config::default());
             for (key, value) in records {
                 let value = Some(value.as_ref().as_bytes()).filter(|value| !value.is_empty());
-                let (topic, key) = ("_schemas", Some(key.as_ref().as_bytes()));
+                let topic = "_schemas";
+                let key = Some(key.as_ref().as_bytes());
                 let record = producer::Record {
                     topic,
                     partition: None,

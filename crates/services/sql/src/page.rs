@@ -34,10 +34,8 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the next run passes over it.
     let mut denied = BTreeSet::new();
     let checked = loop {
-        let (mut dry_run, script) = (
-            server.dry_run(request.session()).await?,
-            request.ksql.clone(),
-        );
+        let mut dry_run = server.dry_run(request.session()).await?;
+        let script = request.ksql.clone();
         dry_run.declarations = server
             .declarations(&text::split(&complete).statements, &dry_run.session)
             .await?;

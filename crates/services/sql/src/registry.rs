@@ -324,7 +324,8 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
             continue;
         };
         if !info.format.infers_schema() {
-            let (part, format) = (part.to_uppercase(), info.format);
+            let part = part.to_uppercase();
+            let format = info.format;
             return Err(Error::new(format!(
                 "{part}_FORMAT should support schema inference when {part}_SCHEMA_ID is provided. Current format is \
                  {format}."

@@ -260,7 +260,8 @@ async fn query_stream(
     bytes: Bytes,
 ) -> RestResult<Response> {
     let request: Statements = body(&headers, &bytes)?;
-    let (session, caller) = (request.session(), caller(&headers));
+    let session = request.session();
+    let caller = caller(&headers);
     // ksqlDB's clients get ksqlDB's refusals, and know no warnings among rows.
     let rows = if uri.query() == Some("adhoc=true") && !accepts_json(&headers) {
         Box::pin(server.select_or_adhoc(&request.ksql, &session, &caller)).await?

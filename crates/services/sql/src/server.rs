@@ -177,10 +177,8 @@ impl Server {
                 limit.unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS),
             ))
         };
-        let (pulls, pushes) = (
-            limit("ksql.query.pull.max.concurrent.requests"),
-            limit("ksql.max.push.queries"),
-        );
+        let pulls = limit("ksql.query.pull.max.concurrent.requests");
+        let pushes = limit("ksql.max.push.queries");
         let services = Arc::new(Services::start(&parts, &engine).await);
         if let Some(applications) = parts.queries.applications() {
             applications.attach(&services);

@@ -177,7 +177,8 @@ impl Bench {
             value,
         }: Insertion,
     ) -> Result<()> {
-        let (key, value) = (key.map(Into::into), value.map(Into::into));
+        let key = key.map(Into::into);
+        let value = value.map(Into::into);
         self.send(
             &topic,
             &InputRecord {

@@ -178,8 +178,9 @@ fn invalid(kind: Type) -> Error {
 
 fn read_array(reader: &mut Reader<'_>, kind: Type) -> Result<Value> {
     let element = kind.element().unwrap_or(Type::Text);
-    let (dimensions, _has_nulls, oid) =
-        (reader.i32()?, reader.i32()?, reader.i32()?.cast_unsigned());
+    let dimensions = reader.i32()?;
+    let _has_nulls = reader.i32()?;
+    let oid = reader.i32()?.cast_unsigned();
     if oid != element.oid() {
         let message =
             format!("the elements of a parameter of the type {kind} have the type OID {oid}");
@@ -204,8 +205,10 @@ fn read_array(reader: &mut Reader<'_>, kind: Type) -> Result<Value> {
 }
 
 fn read_numeric(reader: &mut Reader<'_>) -> Result<String> {
-    let (count, weight) = (reader.u16()?, i32::from(reader.u16()?.cast_signed()));
-    let (sign, scale) = (reader.u16()?, reader.u16()?);
+    let count = reader.u16()?;
+    let weight = i32::from(reader.u16()?.cast_signed());
+    let sign = reader.u16()?;
+    let scale = reader.u16()?;
     let groups = (0..count)
         .map(|_| reader.u16())
         .collect::<Result<Vec<_>>>()?;

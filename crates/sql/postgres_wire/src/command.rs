@@ -77,7 +77,8 @@ pub(crate) fn split(text: &str) -> impl Iterator<Item = Tokens<'_>> {
     let mut tokens = Tokens::new(text);
     std::iter::from_fn(move || {
         while tokens.eat(";") {}
-        let (start, mut end) = (tokens.offset, tokens.offset);
+        let start = tokens.offset;
+        let mut end = tokens.offset;
         while tokens.next().is_some_and(|token| token != ";") {
             end = tokens.offset;
         }
@@ -89,7 +90,8 @@ pub(crate) fn split(text: &str) -> impl Iterator<Item = Tokens<'_>> {
 }
 
 pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
-    let (tokens, mut body) = (&mut whole.clone(), None);
+    let tokens = &mut whole.clone();
+    let mut body = None;
     let first = tokens.next().unwrap_or_default().to_ascii_lowercase();
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {

@@ -145,7 +145,8 @@ impl Connection {
             backend,
             output: &mut self.output,
         };
-        let (mut rest, mut next) = (&self.input[..], Next::Read);
+        let mut rest = &self.input[..];
+        let mut next = Next::Read;
         while next == Next::Read
             && let Some((tag, body)) = self.phase.take_message(&mut rest)?
         {

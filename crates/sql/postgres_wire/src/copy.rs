@@ -281,7 +281,8 @@ impl CopyFormat {
     }
 
     fn write_field(&self, text: &str, needs_quotes: bool, out: &mut Vec<u8>) {
-        let (delimiter, quote) = (self.delimiter(), self.quote());
+        let delimiter = self.delimiter();
+        let quote = self.quote();
         if self.kind == Kind::Text {
             for byte in text.bytes() {
                 match byte {

@@ -9,8 +9,10 @@ use query::{Catalog, Error, Result, SqlState, Type, Value, Zone};
 
 /// Returns the types of all parameters. One that is neither declared nor can be inferred is text.
 pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context) -> Vec<Type> {
-    let (mut tokens, mut types) = (Tokens::new(statement), declared.to_vec());
-    let (mut follows_time, mut times) = (false, Vec::new());
+    let mut tokens = Tokens::new(statement);
+    let mut types = declared.to_vec();
+    let mut follows_time = false;
+    let mut times = Vec::new();
     while !tokens.is_at_end() {
         times.extend(tokens.parameter().filter(|index| {
             follows_time && declared.get(*index).is_none_or(|it| *it == Type::Unknown)
@@ -111,7 +113,9 @@ pub(crate) struct Literals {
 impl Literals {
     /// Returns the statement with a literal in the place of each parameter.
     pub(crate) fn bind(&self, statement: &str, types: &[Type], values: &[Value]) -> Result<String> {
-        let (mut tokens, mut bound, mut copied) = (Tokens::new(statement), String::new(), 0);
+        let mut tokens = Tokens::new(statement);
+        let mut bound = String::new();
+        let mut copied = 0;
         let may_truncate = tokens.is_any("insert");
         while !tokens.is_at_end() {
             if let Some(index) = tokens.parameter() {

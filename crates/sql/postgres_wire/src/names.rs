@@ -3,12 +3,14 @@ use crate::{Database, command::Tokens};
 
 /// Removes the schema, and gives quoted names the case that they have in ksqlDB's dialect. All offsets stay.
 pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
-    let (mut tokens, mut unfolded) = (Tokens::new(statement), statement.to_owned());
+    let mut tokens = Tokens::new(statement);
+    let mut unfolded = statement.to_owned();
     if !tokens.is_any("insert delete select with") {
         return unfolded;
     }
-    let (mut quoted, mut follows_keyword, has_quotes) =
-        (Vec::new(), false, statement.contains('"'));
+    let mut quoted = Vec::new();
+    let mut follows_keyword = false;
+    let has_quotes = statement.contains('"');
     while !tokens.is_at_end() {
         let start = tokens.offset;
         if tokens.eat("public .") || tokens.eat("\"public\" .") {

@@ -225,7 +225,8 @@ fn definition(name: &str) -> Result<(&'static str, &'static str, Rule)> {
 impl Rule {
     /// Checks a value, and returns it as SHOW has it.
     fn normalize(self, name: &str, value: &str, default: &str) -> Result<String> {
-        let (invalid, lower) = (|| invalid_value(name, value), value.to_ascii_lowercase());
+        let invalid = || invalid_value(name, value);
+        let lower = value.to_ascii_lowercase();
         let as_bool = parse_bool(value).map(|is_on| if is_on { "on" } else { "off" });
         let is_default_style = |part: &str| ["iso", "mdy", "us"].contains(&part.trim());
         let normal = match self {

@@ -113,10 +113,8 @@ fn options() -> Options {
 fn run(sql: &str, numbers: &Arc<Numbers>) -> Result<String> {
     let run = || {
         let statement = prepare(sql, &[], &**numbers, &options())?;
-        let (mut cursor, mut last) = (
-            statement.execute(Vec::new(), numbers.clone(), &options())?,
-            String::new(),
-        );
+        let mut cursor = statement.execute(Vec::new(), numbers.clone(), &options())?;
+        let mut last = String::new();
         while let Some(row) = cursor.next_row()? {
             last = row[0].to_text(statement.columns()[0].kind, &Zone::utc());
         }
@@ -436,10 +434,8 @@ fn a_struct_ignores_case_after_it_is_changed_or_nested() {
         "jsonb_agg($1) -> 0",
         "jsonb_build_object('a', $1) -> 'a'",
     ] {
-        let (sql, numbers) = (
-            format!("select ({expression}) ->> 'zipCode'"),
-            Arc::new(Numbers::default()),
-        );
+        let sql = format!("select ({expression}) ->> 'zipCode'");
+        let numbers = Arc::new(Numbers::default());
         let statement = prepare(&sql, &[Type::Jsonb], &*numbers, &options()).unwrap();
         let mut cursor = statement
             .execute(vec![address.clone()], numbers, &options())
@@ -527,13 +523,11 @@ fn long_lists_of_characters_and_keys_take_bounded_time() {
 
 #[test]
 fn planning_notices_a_cancel_request() {
-    let (sql, numbers) = (
-        format!("select {}true", "false or ".repeat(2000)),
-        Numbers {
-            is_canceled: true,
-            ..Numbers::default()
-        },
-    );
+    let sql = format!("select {}true", "false or ".repeat(2000));
+    let numbers = Numbers {
+        is_canceled: true,
+        ..Numbers::default()
+    };
     assert_eq!(
         prepare(&sql, &[], &numbers, &options()).unwrap_err().code(),
         SqlState::QUERY_CANCELED

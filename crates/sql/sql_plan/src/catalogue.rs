@@ -208,10 +208,8 @@ impl Catalogue {
             )));
         }
         if let Some(old) = self.sources.get(&new.name) {
-            let (kind, old_kind) = (
-                new.kind.to_string().to_lowercase(),
-                old.kind.to_string().to_lowercase(),
-            );
+            let kind = new.kind.to_string().to_lowercase();
+            let old_kind = old.kind.to_string().to_lowercase();
             let name = &new.name;
             if !or_replace {
                 let message = format!(
@@ -240,10 +238,8 @@ impl Catalogue {
                 .collect();
             ids.join(", ")
         };
-        let (readers, writers) = (
-            list(&|it| it.reads.iter().any(|read| read == name)),
-            list(&|it| it.writes.as_deref() == Some(name)),
-        );
+        let readers = list(&|it| it.reads.iter().any(|read| read == name));
+        let writers = list(&|it| it.writes.as_deref() == Some(name));
         let mut users = self
             .queries
             .values()
@@ -315,7 +311,8 @@ impl Source {
             };
             reasons.push(self.not_upgradeable("topic", &topic(self), &topic(new)));
         }
-        let (was, is) = (&self.schema, &new.schema);
+        let was = &self.schema;
+        let is = &new.schema;
         let changed = |old: &mut dyn Iterator<Item = &Column>,
                        new: &mut dyn Iterator<Item = &Column>| {
             old.filter(|column| new.next() != Some(column))

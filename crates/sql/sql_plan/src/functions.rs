@@ -360,7 +360,8 @@ impl Function {
     }
 
     pub(crate) fn rejects(&self, arguments: &[Argument]) -> String {
-        let (name, alternatives) = (&self.name, self.alternatives());
+        let name = &self.name;
+        let alternatives = self.alternatives();
         let arguments = listed(arguments);
         format!(
             "Function '{name}' does not accept parameters {arguments}.\nValid alternatives are:\n{alternatives}"

@@ -192,7 +192,9 @@ struct TopologyBuilder<'a> {
 
 impl<'a> TopologyBuilder<'a> {
     fn new(functions: &'a Functions, host: Arc<Host>, plan: &Step, layout: Layout) -> Self {
-        let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
+        let builder = StreamsBuilder::new();
+        let names = BTreeMap::new();
+        let topics = BTreeMap::new();
         let state = StatePlan::new(plan, layout);
         Self {
             builder,
@@ -344,10 +346,8 @@ impl<'a> TopologyBuilder<'a> {
             Step::StreamAggregate(it)
             | Step::StreamWindowedAggregate(it)
             | Step::TableAggregate(it) => {
-                let (is_total, relation) = (
-                    std::mem::take(&mut self.is_total),
-                    self.aggregate(step, it)?,
-                );
+                let is_total = std::mem::take(&mut self.is_total);
+                let relation = self.aggregate(step, it)?;
                 Ok(if is_total {
                     self.total(step, relation, &it.aggregation_functions)
                 } else {
@@ -437,10 +437,8 @@ impl<'a> TopologyBuilder<'a> {
         };
         let table = reader
             .and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
-        let (keys, counts) = (
-            EdgeKeys(keys()),
-            Arc::clone(&self.state.layout.counts.written),
-        );
+        let keys = EdgeKeys(keys());
+        let counts = Arc::clone(&self.state.layout.counts.written);
         let has_operator = sink
             .source
             .steps()
@@ -492,7 +490,8 @@ fn stream(flow: Flow) -> Result<KStream<Key, Row>> {
 #[cfg(test)]
 fn plan_of(statements: &str) -> TransientPlan {
     use crate::{catalogue::Catalogue, plan, text};
-    let (mut catalogue, settings) = (Catalogue::default(), plan::Settings::default());
+    let mut catalogue = Catalogue::default();
+    let settings = plan::Settings::default();
     for parsed in text::parse(statements).unwrap() {
         let planner = plan::Planner {
             catalogue: &catalogue,

@@ -14,7 +14,8 @@ static COMPILED: Mutex<Vec<Arc<Module>>> = Mutex::new(Vec::new());
 
 /// Returns the library of a cluster, without connecting. While it lives, functions find their modules in it.
 pub fn open(cluster: client::Config) -> Arc<Library> {
-    let (library, mut all) = (Arc::new(Library::new(cluster)), LIBRARIES.lock());
+    let library = Arc::new(Library::new(cluster));
+    let mut all = LIBRARIES.lock();
     all.retain(|known| known.strong_count() > 0);
     all.push(Arc::downgrade(&library));
     library

@@ -90,7 +90,8 @@ const IMPORTS: &[(&str, &str, &[ValType], Body)] = &[
 
 /// Returns the type and the body of an import, or why there is none.
 pub(crate) fn find(import: &ImportType<'_>) -> Result<(FuncType, Body), String> {
-    let (module, name) = (import.module(), import.name());
+    let module = import.module();
+    let name = import.name();
     let unknown = || {
         format!(
             "the module has the unknown import `{module}.{name}`; only functions of `mainstem_v1` and `{WASI}` exist"
@@ -214,7 +215,8 @@ fn print(call: &mut HostCall<'_>) -> Result<i32, Error> {
     let mut written = 0;
     for index in 0..call.argument(2) {
         let vector = call.argument(1) + 8 * index;
-        let (pointer, length) = (call.number(vector, 4)?, call.number(vector + 4, 4)?);
+        let pointer = call.number(vector, 4)?;
+        let length = call.number(vector + 4, 4)?;
         let kept = (MAX_TEXT_BYTES - call.state.output.len()).min(length as usize);
         let bytes = call.bytes(pointer, length)?[..kept].to_vec();
         call.state.output.extend(bytes);
@@ -228,7 +230,8 @@ fn sleep(call: &mut HostCall<'_>) -> Result<i32, Error> {
     const CLOCK: u8 = 0;
     let count = call.argument(2);
     for index in 0..count {
-        let (subscription, mut event) = (call.argument(0) + 48 * index, [0; 32]);
+        let subscription = call.argument(0) + 48 * index;
+        let mut event = [0; 32];
         event[..8].copy_from_slice(call.bytes(subscription, 8)?);
         event[10] = call.bytes(subscription + 8, 1)?[0];
         if event[10] == CLOCK {

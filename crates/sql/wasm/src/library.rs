@@ -49,10 +49,8 @@ impl Version {
 
     /// Returns the keys of its records, in the order in which they are written.
     fn keys(&self) -> Vec<String> {
-        let (reference, pieces) = (
-            self.reference(),
-            self.bytes.min(MAX_MODULE_BYTES).div_ceil(PIECE_BYTES),
-        );
+        let reference = self.reference();
+        let pieces = self.bytes.min(MAX_MODULE_BYTES).div_ceil(PIECE_BYTES);
         (0..pieces)
             .map(|index| format!("piece/{reference}/{index}"))
             .chain([format!("version/{reference}")])
@@ -81,7 +79,8 @@ impl Library {
     /// Checks a module, and stores it as the current version of its name.
     pub fn add(&self, name: &str, bytes: &[u8], owner: Option<String>) -> Result<Version, Error> {
         let module = blocking(|| check_new(name, bytes))?;
-        let (name, functions) = (name.to_owned(), module.functions());
+        let name = name.to_owned();
+        let functions = module.functions();
         let version = Version {
             name,
             hash: module.hash,

@@ -49,7 +49,8 @@ impl Counters {
 
 /// Returns the metrics in the text format of Prometheus. There are none without a function.
 pub fn metrics() -> String {
-    let (mut page, all) = (Encoder::default(), COUNTERS.lock());
+    let mut page = Encoder::default();
+    let all = COUNTERS.lock();
     if all.is_empty() {
         return String::new();
     }

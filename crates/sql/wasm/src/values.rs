@@ -25,7 +25,8 @@ pub(crate) fn check_signature(
     if found.params() == parameters && found.results() == results {
         return Ok(());
     }
-    let (takes, returns) = (found.params(), found.results());
+    let takes = found.params();
+    let returns = found.results();
     Err(format!(
         "has the type {takes:?} -> {returns:?}, and must have {parameters:?} -> {results:?}"
     )

@@ -109,7 +109,8 @@ impl TestDriver {
         values: impl Serde<V>,
     ) -> TestOutput<K, V> {
         let records = self.take(topic);
-        let (keys, values) = (Arc::new(keys), Arc::new(values));
+        let keys = Arc::new(keys);
+        let values = Arc::new(values);
         TestOutput {
             topic: topic.into(),
             keys,
@@ -132,7 +133,8 @@ impl TestDriver {
     }
 
     fn update_globals(&mut self, topic: &Arc<str>, record: &InputRecord) -> Result<usize, Error> {
-        let (at, mut dead_letters) = (TopicPartition::new(Arc::clone(topic), 0), Vec::new());
+        let at = TopicPartition::new(Arc::clone(topic), 0);
+        let mut dead_letters = Vec::new();
         let updated = self
             .globals
             .update_from(&at, record, self.wall_time, &mut dead_letters)?;
@@ -335,7 +337,8 @@ impl<K: Datum, V: Datum> TestInput<'_, K, V> {
             Ok((key, value))
         };
         let (key, value) = write().map_err(to_error)?;
-        let (timestamp, headers) = (record.timestamp, record.headers);
+        let timestamp = record.timestamp;
+        let headers = record.headers;
         self.driver.send(
             &self.topic,
             &InputRecord {

@@ -67,7 +67,8 @@ async fn take(
     component: i32,
     others: &mut WatermarkTracker,
 ) -> Result<Barrier, client::Error> {
-    let (layout, began) = (shared.layout(), Instant::now());
+    let layout = shared.layout();
+    let began = Instant::now();
     let own = inputs_of(&layout, shared.dataflow.parts(component));
     let before = ends(shared, &own).await?;
     let written = wait_for_others(shared, component, others).await?;
@@ -108,7 +109,8 @@ async fn wait_for_others(
     {
         return Ok(Offsets::new());
     }
-    let (began, mut pause) = (Instant::now(), MIN_PAUSE);
+    let began = Instant::now();
+    let mut pause = MIN_PAUSE;
     loop {
         if !shared.lifecycle.is_paused() {
             let watermark = others
@@ -169,8 +171,10 @@ async fn wait_until_committed(
     mut left: Offsets,
 ) -> Result<(), client::Error> {
     let group = &shared.config.application_id;
-    let (mut pause, mut least, mut progress_at, mut has_warned) =
-        (MIN_PAUSE, i64::MAX, Instant::now(), false);
+    let mut pause = MIN_PAUSE;
+    let mut least = i64::MAX;
+    let mut progress_at = Instant::now();
+    let mut has_warned = false;
     left.retain(|_, end| *end > 0);
     while !left.is_empty() {
         let requested = OffsetsOf {

@@ -127,7 +127,8 @@ impl Protocol for ClassicProtocol {
     }
 
     fn assign(&mut self, _: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
-        let (layout, tuning) = (self.shared.layout(), &self.shared.tuning);
+        let layout = self.shared.layout();
+        let tuning = &self.shared.tuning;
         let rules = Rules {
             standbys: tuning.standbys,
             max_warmups: tuning.max_warmups,

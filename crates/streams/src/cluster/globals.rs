@@ -163,7 +163,8 @@ impl GlobalReader {
 
     fn apply(&mut self, batch: &FetchedBatch) -> Result<(), Error> {
         link_serdes(Arc::downgrade(&self.shared));
-        let (at, now) = (batch.at.clone(), now_ms());
+        let at = batch.at.clone();
+        let now = now_ms();
         let applied = batch.records().try_for_each(|record| {
             let record = logs::input(batch, record?);
             if let Err(error) = self
@@ -226,7 +227,9 @@ impl GlobalReader {
         resumed: &HashMap<TopicPartition, Checkpoint>,
         time: i64,
     ) -> Result<(), Error> {
-        let (mut added, mut starts, mut rows) = (Vec::new(), Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut starts = Vec::new();
+        let mut rows = Vec::new();
         for (at, log) in logs
             .iter()
             .filter(|(at, _)| !self.partitions.contains_key(at))
@@ -261,7 +264,8 @@ impl GlobalReader {
     }
 
     fn note_positions(&mut self) {
-        let (mut has_advanced, mut is_up_to_date) = (false, true);
+        let mut has_advanced = false;
+        let mut is_up_to_date = true;
         for (at, progress) in &mut self.partitions {
             let Some(position) = self.consumer.position(at) else {
                 continue;
@@ -380,7 +384,8 @@ fn stores<'a>(shared: &'a Shared, topic: &'a str) -> impl Iterator<Item = &'a st
 
 async fn look_up(shared: Arc<Shared>, delay: Duration) -> Result<Logs, client::Error> {
     sleep(delay).await;
-    let (now, mut partitions) = (now_ms(), Vec::new());
+    let now = now_ms();
+    let mut partitions = Vec::new();
     for name in topics(&shared) {
         let topic = shared
             .global
@@ -410,7 +415,8 @@ fn resume_or_clear(
 ) -> Result<HashMap<TopicPartition, Checkpoint>, Error> {
     let state = &shared.config.state;
     let logs = || logs.iter().filter(|(at, _)| *at.topic == *topic);
-    let (mut resumed, mut rebuild) = (HashMap::<TopicPartition, Checkpoint>::new(), None);
+    let mut resumed = HashMap::<TopicPartition, Checkpoint>::new();
+    let mut rebuild = None;
     for (at, log) in logs() {
         for store in stores(shared, topic) {
             match restore::judge(state, (store, at.partition), KIND, log, now)? {

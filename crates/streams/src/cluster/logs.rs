@@ -110,10 +110,8 @@ pub(crate) async fn offsets(
 
 /// Copies a record of a changelog, because the state would keep the whole response of the broker.
 pub(crate) fn copy(record: &Record<'_>) -> InputRecord {
-    let (key, value) = (
-        record.key.map(Bytes::copy_from_slice),
-        record.value.map(Bytes::copy_from_slice),
-    );
+    let key = record.key.map(Bytes::copy_from_slice);
+    let value = record.value.map(Bytes::copy_from_slice);
     InputRecord {
         offset: record.offset.0,
         timestamp: record.timestamp,
@@ -138,7 +136,8 @@ pub(crate) fn input(batch: &FetchedBatch, record: Record<'_>) -> InputRecord {
     } else {
         record.headers.map(header).collect()
     };
-    let (key, value) = (shared(record.key), shared(record.value));
+    let key = shared(record.key);
+    let value = shared(record.value);
     InputRecord {
         offset: record.offset.0,
         timestamp: record.timestamp,

@@ -66,7 +66,8 @@ impl GroupEvent {
 
 impl Membership {
     pub(crate) fn join(shared: &Arc<Shared>, thread: usize) -> Self {
-        let (config, tuning) = (&shared.config, &shared.tuning);
+        let config = &shared.config;
+        let tuning = &shared.tuning;
         let rebalance_timeout = tuning
             .rebalance_timeout
             .unwrap_or(config.patience.max(config.session_timeout));

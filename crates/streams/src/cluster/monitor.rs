@@ -99,7 +99,8 @@ struct Observation {
 
 impl Monitor<'_> {
     async fn check(&mut self) -> Result<(), Error> {
-        let (shared, layout) = (self.shared, self.shared.layout());
+        let shared = self.shared;
+        let layout = self.shared.layout();
         let mut looking = Box::pin(look(shared, &layout));
         let found = loop {
             let limit = if self.unavailable_since.is_some() {
@@ -162,7 +163,8 @@ impl Monitor<'_> {
         } = self.shared;
         match internal_topics::prepare(admin, topology, config, Some(before)).await {
             Ok(layout) => {
-                let (application, tasks) = (&config.application_id, layout.tasks.len());
+                let application = &config.application_id;
+                let tasks = layout.tasks.len();
                 tracing::info!(
                     "{application}: the input topics have changed; there are {tasks} tasks now"
                 );
@@ -176,10 +178,8 @@ impl Monitor<'_> {
 
     /// Notes that the cluster does not respond. Fails if that has lasted for `task.timeout.ms`.
     fn on_unavailable(&mut self, error: client::Error) -> Result<(), Error> {
-        let (application, limit) = (
-            &self.shared.config.application_id,
-            self.shared.config.patience,
-        );
+        let application = &self.shared.config.application_id;
+        let limit = self.shared.config.patience;
         let since = *self.unavailable_since.get_or_insert_with(|| {
             let error = transport::Chain(&error);
             tracing::warn!(

@@ -144,12 +144,14 @@ impl Outputs {
         &mut self,
         records: &[OutputRecord],
     ) -> Result<LastLogged, Error> {
-        let (mut last, mut count) = (BTreeMap::new(), 0);
+        let mut last = BTreeMap::new();
+        let mut count = 0;
         for run in records.chunk_by(|one, next| Arc::ptr_eq(&one.topic, &next.topic)) {
             count += run.len();
             last.insert(&run[0].topic, count - 1);
         }
-        let (mut logged, mut from) = (LastLogged::new(), 0);
+        let mut logged = LastLogged::new();
+        let mut from = 0;
         for end in last.into_values().collect_set() {
             self.send(&records[from..end]).await?;
             let delivery = Box::pin(self.send_checked(&records[end])).await?;
@@ -189,7 +191,8 @@ impl Outputs {
         if self.suspects > 0 {
             return 0;
         }
-        let (now, mut count) = (now_ms(), 0);
+        let now = now_ms();
+        let mut count = 0;
         for alike in records.chunk_by(|one, next| one.topic == next.topic) {
             let Some((limits, _)) = self.limits.get(&alike[0].topic) else {
                 break;
@@ -209,7 +212,8 @@ impl Outputs {
     }
 
     fn judge(&self, record: &OutputRecord, limits: &Limits, now: i64) -> Verdict {
-        let (producer, size) = (&self.shared.producer.config, size(record));
+        let producer = &self.shared.producer.config;
+        let size = size(record);
         if size + OVERHEAD > producer.max_request_size {
             return Verdict::Refused(ErrorCode::RECORD_LIST_TOO_LARGE);
         }
@@ -367,7 +371,8 @@ impl Outputs {
     }
 
     fn refusal(&self, record: &OutputRecord, code: ErrorCode) -> client::Error {
-        let (size, limit) = (size(record), self.shared.producer.config.max_request_size);
+        let size = size(record);
+        let limit = self.shared.producer.config.max_request_size;
         let message = match code {
             ErrorCode::INVALID_RECORD => "it is compacted, and the record has no key".to_owned(),
             ErrorCode::MESSAGE_TOO_LARGE => {
@@ -390,7 +395,8 @@ impl Outputs {
 
 /// Returns how far the timestamps of an input may be ahead of the clock in the topics that get them. Only known limits count.
 pub(crate) async fn max_ahead_ms(shared: &Shared, input: &Arc<str>) -> i64 {
-    let (topology, with_outputs) = (shared.current_topology(), !shared.tuning.retimes_results);
+    let topology = shared.current_topology();
+    let with_outputs = !shared.tuning.retimes_results;
     let mut least = i64::MAX;
     for topic in topics_behind(
         &topology,
@@ -409,13 +415,11 @@ pub(crate) async fn max_ahead_ms(shared: &Shared, input: &Arc<str>) -> i64 {
 
 async fn limits_of(shared: &Shared, topic: &str) -> Option<Limits> {
     let names = Some(Limits::KEYS.map(str::to_owned).into());
-    let (topic, options) = (
-        [Resource::Topic(topic.to_string())],
-        DescribeConfigsOptions {
-            names,
-            ..Default::default()
-        },
-    );
+    let topic = [Resource::Topic(topic.to_string())];
+    let options = DescribeConfigsOptions {
+        names,
+        ..Default::default()
+    };
     match timeout(
         DESCRIBE_TIMEOUT,
         shared.admin.describe_configs(&topic, &options),

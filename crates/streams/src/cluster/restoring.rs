@@ -104,7 +104,8 @@ impl<'a> ChangelogRestore<'a> {
         if changelogs.is_empty() {
             return Ok(None);
         }
-        let (confirmed, now) = (Instant::now(), now_ms());
+        let confirmed = Instant::now();
+        let now = now_ms();
         let logs = Box::pin(logs::describe(shared, &changelogs, END)).await?;
         for (at, offset) in restoration.without_topic_id()? {
             let Some(log) = logs.get(&at) else { continue };
@@ -135,7 +136,8 @@ impl<'a> ChangelogRestore<'a> {
         if records == 0 {
             return Ok(());
         }
-        let (shared, id) = (self.shared, self.id);
+        let shared = self.shared;
+        let id = self.id;
         let unlimited = self
             .restoration
             .latest_times()
@@ -176,7 +178,8 @@ impl<'a> ChangelogRestore<'a> {
 
     /// Reads until something fails. It can be dropped at any time.
     async fn follow(&mut self, lag: &AtomicI64) -> Result<(), Error> {
-        let (shared, changelogs) = (self.shared, self.restoration.changelogs());
+        let shared = self.shared;
+        let changelogs = self.restoration.changelogs();
         let mut subscription = shared
             .changelogs
             .subscribe(&shared.restore, self.restoration.positions());
@@ -307,7 +310,8 @@ async fn look_up_ends(
     changelogs: &[TopicPartition],
 ) -> Result<Ends, client::Error> {
     sleep(END_INTERVAL).await;
-    let (asked, asked_ms) = (Instant::now(), now_ms());
+    let asked = Instant::now();
+    let asked_ms = now_ms();
     Ok(Ends {
         offsets: logs::offsets(shared, changelogs, OffsetSpec::Latest, END).await?,
         asked,

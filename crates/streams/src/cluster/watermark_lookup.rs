@@ -44,10 +44,8 @@ impl WatermarkLookup {
 
     pub(crate) async fn run(mut self) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
-        let (slot, mut changes) = (
-            &shared.watermarks[&self.subtopology],
-            shared.tuning.writers.changes(),
-        );
+        let slot = &shared.watermarks[&self.subtopology];
+        let mut changes = shared.tuning.writers.changes();
         changes.mark_changed();
         loop {
             tokio::select! {

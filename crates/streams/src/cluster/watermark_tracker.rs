@@ -58,7 +58,8 @@ impl WatermarkTracker {
     }
 
     pub(crate) fn with(admin: &Admin, reader: &str, tuning: &Tuning, inputs: Topics) -> Self {
-        let (writers, timeouts) = (tuning.writers.clone(), tuning.watermark_timeouts);
+        let writers = tuning.writers.clone();
+        let timeouts = tuning.watermark_timeouts;
         let planner = WatermarkPlanner::new(Upstream::default(), timeouts);
         Self {
             admin: admin.clone(),
@@ -169,7 +170,8 @@ pub async fn changelog_watermarks(
 
 fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> {
     Box::pin(async move {
-        let (began, mut groups) = (Instant::now(), HashMap::new());
+        let began = Instant::now();
+        let mut groups = HashMap::new();
         for flow in &upstream.flows {
             if flow.input.is_some() && !groups.contains_key(&flow.group) {
                 groups.insert(
@@ -191,7 +193,8 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
         {
             ends.insert(at, listed?.offset.unwrap_or(0));
         }
-        let (mut flows, mut retimed_flows) = (Vec::new(), 0);
+        let mut flows = Vec::new();
+        let mut retimed_flows = 0;
         for (index, flow) in upstream.flows.iter().enumerate() {
             let Some(topic) = &flow.input else {
                 flows.push(vec![WriterInput {
@@ -241,7 +244,8 @@ fn committed_by(
     admin: &Admin,
     group: &str,
 ) -> BoxFuture<Result<BTreeMap<TopicPartition, CommittedOffset>, Error>> {
-    let (admin, requested) = (admin.clone(), [group.into()]);
+    let admin = admin.clone();
+    let requested = [group.into()];
     Box::pin(async move {
         Ok(admin
             .list_group_offsets(&requested, false)
@@ -253,10 +257,8 @@ fn committed_by(
 
 /// A topic that does not exist has none.
 fn partitions_of(admin: &Admin, topics: &Topics) -> BoxFuture<Result<Vec<TopicPartition>, Error>> {
-    let (admin, names) = (
-        admin.clone(),
-        Vec::from_iter(topics.iter().map(|name| TopicRef::Name(name.to_string()))),
-    );
+    let admin = admin.clone();
+    let names = Vec::from_iter(topics.iter().map(|name| TopicRef::Name(name.to_string())));
     Box::pin(async move {
         let mut partitions = Vec::new();
         for (_, described) in admin

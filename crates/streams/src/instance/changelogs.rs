@@ -74,7 +74,8 @@ impl ChangelogReader {
     ) -> Subscription {
         let requests = self.requests.get_or_init(|| {
             // State must have neither aborted records nor a gap.
-            let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Fail);
+            let isolation = IsolationLevel::ReadCommitted;
+            let on_out_of_range = OnOutOfRange::Fail;
             let config = consumer::Config {
                 isolation,
                 on_out_of_range,

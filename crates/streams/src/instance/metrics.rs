@@ -180,7 +180,8 @@ impl Metrics {
     }
 
     fn encode_instance(&self, page: &mut Encoder, overview: &Overview<'_>) {
-        let (application, health) = (("application_id", overview.application), overview.health);
+        let application = ("application_id", overview.application);
+        let health = overview.health;
         let average = self.commit_us.get() as f64 / 1000.0 / self.commits.get().max(1) as f64;
         let alive = if health.status() == Status::NotRunning {
             0

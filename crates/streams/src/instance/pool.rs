@@ -102,7 +102,8 @@ impl Workers {
 
     /// Runs a future that may block, on a borrowed thread each time that it is woken.
     pub(crate) fn run_on_demand(&self, future: BoxFuture<()>) {
-        let (future, runtime) = (Mutex::new(Some(future)), self.handle().clone());
+        let future = Mutex::new(Some(future));
+        let runtime = self.handle().clone();
         Arc::new(OnDemand {
             future,
             wakes: AtomicUsize::new(0),
@@ -130,7 +131,8 @@ struct OnDemand {
 
 impl OnDemand {
     fn poll(self: Arc<Self>) {
-        let (waker, slot) = (Waker::from(Arc::clone(&self)), || lock(&self.future));
+        let waker = Waker::from(Arc::clone(&self));
+        let slot = || lock(&self.future);
         loop {
             let wakes = self.wakes.load(Ordering::Acquire);
             let Some(mut future) = slot().take() else {
@@ -167,10 +169,12 @@ mod tests {
     #[test]
     fn loops_that_block_do_not_hold_each_other_up() {
         const LOOPS: usize = 40;
-        let (pool, barrier) = (ThreadPool::new().unwrap(), Arc::new(Barrier::new(LOOPS)));
+        let pool = ThreadPool::new().unwrap();
+        let barrier = Arc::new(Barrier::new(LOOPS));
         let (done, results) = mpsc::channel();
         for number in 0..LOOPS {
-            let (barrier, done) = (Arc::clone(&barrier), done.clone());
+            let barrier = Arc::clone(&barrier);
+            let done = done.clone();
             pool.0.run_on_demand(Box::pin(async move {
                 for _ in 0..3 {
                     tokio::task::yield_now().await;

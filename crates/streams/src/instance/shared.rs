@@ -235,7 +235,8 @@ impl Shared {
     }
 
     fn hosts_with(&self, task: TaskId, kind: fn(&Hosts) -> &PartitionsByHost) -> Vec<Host> {
-        let (tasks, hosts) = (self.tasks(), lock(&self.hosts));
+        let tasks = self.tasks();
+        let hosts = lock(&self.hosts);
         let Some(inputs) = tasks.get(&task) else {
             return Vec::new();
         };

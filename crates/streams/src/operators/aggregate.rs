@@ -178,7 +178,8 @@ impl<K: 'static, V: 'static, A: 'static> Fold<K, V, A> for SpillingFold<K, V, A>
     }
 
     fn spiller(&self, init: &InitContext<'_>) -> Result<Option<Spiller<A>>, Error> {
-        let (store, spill) = (init.store(&self.store)?, Arc::clone(&self.spill));
+        let store = init.store(&self.store)?;
+        let spill = Arc::clone(&self.spill);
         Ok(Some(Spiller::new(store, spill, self.retention)))
     }
 }
@@ -229,7 +230,8 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
-        let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.store.store.format);
+        let suffix = ChangedAggregates::<A>::NO_WINDOW;
+        let format = &self.store.store.format;
         let mut changed = match &mut self.changed {
             Some(changed) => Some((
                 changed.index(

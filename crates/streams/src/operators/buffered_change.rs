@@ -91,7 +91,8 @@ impl BufferedChange {
 
     /// The change as a record, for the policy. The record that has caused it is gone.
     pub(crate) fn record(&self, key: Bytes) -> InputRecord {
-        let (value, headers) = (self.new.clone(), self.headers.clone());
+        let value = self.new.clone();
+        let headers = self.headers.clone();
         InputRecord {
             offset: self.offset,
             timestamp: self.timestamp,
@@ -137,7 +138,8 @@ impl BufferedChange {
     }
 
     fn parse(mut bytes: Bytes) -> Result<Self, SerdeError> {
-        let (timestamp, offset) = (bytes.try_get_i64()?, bytes.try_get_i64()?);
+        let timestamp = bytes.try_get_i64()?;
+        let offset = bytes.try_get_i64()?;
         let topic = take(&mut bytes)?.unwrap_or_default();
         let partition = bytes.try_get_i32()?;
         let mut headers = Vec::new();
@@ -156,10 +158,8 @@ impl BufferedChange {
             take(&mut bytes)?
         };
         let new = take(&mut bytes)?;
-        let (topic, headers) = (
-            String::from_utf8_lossy(&topic).into_owned(),
-            headers.into_iter().collect(),
-        );
+        let topic = String::from_utf8_lossy(&topic).into_owned();
+        let headers = headers.into_iter().collect();
         Ok(Self {
             timestamp,
             offset,

@@ -108,7 +108,8 @@ impl<K: Datum, V: Datum> Source<K, V> {
             .as_ref()
             .map(|value| decode(&self.values, topic, value))
             .transpose()?;
-        let (timestamp, headers) = (record.timestamp, without_partition_time(&record.headers));
+        let timestamp = record.timestamp;
+        let headers = without_partition_time(&record.headers);
         Ok(Record {
             key,
             value,
@@ -231,7 +232,8 @@ pub(crate) fn sink<K: Datum, V: Datum>(
             topic.name = topic.full_name(init.application_id);
         }
         let may_move_ids = !is_internal && (keys.has_schema_id() || values.has_schema_id());
-        let (keys, values) = (Arc::clone(&keys), Arc::clone(&values));
+        let keys = Arc::clone(&keys);
+        let values = Arc::clone(&values);
         Ok(Sink {
             target,
             keys,
@@ -275,8 +277,9 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
                 })?)
             }
         };
-        let (timestamp, headers, partition) =
-            (record.timestamp, record.headers, Partitioning::ByKey);
+        let timestamp = record.timestamp;
+        let headers = record.headers;
+        let partition = Partitioning::ByKey;
         let mut output = OutputRecord {
             topic,
             partition,

@@ -442,7 +442,8 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
                 value: record.value.new.clone(),
                 partition,
             });
-            let (timestamp, headers) = (record.timestamp, record.headers.clone());
+            let timestamp = record.timestamp;
+            let headers = record.headers.clone();
             context.forward(Record {
                 key: Some(key),
                 value,
@@ -499,10 +500,8 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
             .getter
             .get(context.engine, &key)?
             .map(|current| current.value);
-        let (hash, is_left) = (
-            self.subscriber.hash(current.as_ref())?,
-            self.subscriber.left,
-        );
+        let hash = self.subscriber.hash(current.as_ref())?;
+        let is_left = self.subscriber.left;
         if hash == response.hash {
             let joined = current.filter(|_| is_left || response.value.is_some());
             let value =
@@ -523,8 +522,8 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
                     headers,
                 });
             };
-            let (instruction, partition) =
-                (Instruction::AnswerAlways, context.engine.stores.partition());
+            let instruction = Instruction::AnswerAlways;
+            let partition = context.engine.stores.partition();
             let subscription = Subscription {
                 hash,
                 instruction,

@@ -92,7 +92,8 @@ impl Multisets<'_> {
 
     /// Moves all values of one set into another, after their sessions were merged.
     pub fn merge(&mut self, from: MultisetId, into: MultisetId) -> Result<(), Error> {
-        let (set, mut position) = (self.name(from), Bytes::new());
+        let set = self.name(from);
+        let mut position = Bytes::new();
         while from != into
             && let Some(values) = self.store.take_page(&set, &mut position)?
         {
@@ -152,7 +153,8 @@ impl SetStore<'_> {
         let mut end = prefix.to_vec();
         while end.pop_if(|last| *last == u8::MAX).is_some() {}
         *end.last_mut().expect("each prefix begins with a letter") += 1;
-        let (from, mut entries) = ([prefix, from].concat().into(), Vec::new());
+        let from = [prefix, from].concat().into();
+        let mut entries = Vec::new();
         for entry in self
             .engine
             .stores

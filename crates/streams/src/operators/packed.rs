@@ -63,15 +63,13 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
         else {
             return Ok(());
         };
-        let (
-            Self {
-                topic,
-                serde,
-                route,
-                bytes,
-            },
-            engine,
-        ) = (self, &mut *context.engine);
+        let Self {
+            topic,
+            serde,
+            route,
+            bytes,
+        } = self;
+        let engine = &mut *context.engine;
         route.clear();
         bytes.clear();
         call(|| serde.write((key.as_ref(), &value), route, bytes))?;
@@ -114,9 +112,11 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
             )
         };
         let input = context.engine.current.input();
-        let (offset, pack) = (input.offset, input.value.clone().ok_or_else(damaged)?);
-        let (mut rows, mut parts, headers) =
-            (&pack[..], 0, without_partition_time(&record.headers));
+        let offset = input.offset;
+        let pack = input.value.clone().ok_or_else(damaged)?;
+        let mut rows = &pack[..];
+        let mut parts = 0;
+        let headers = without_partition_time(&record.headers);
         while !rows.is_empty() {
             let (timestamp, bytes) = Pack::take_row(&mut rows).ok_or_else(damaged)?;
             let (key, value) = call(|| self.0.read(bytes))

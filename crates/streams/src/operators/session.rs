@@ -173,7 +173,8 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         // Sessions before these have been sent, perhaps by an earlier task.
         let closed = store.take_until(&mut context.engine.stores, to)?;
         for (key, found) in closed.into_iter().filter(|(key, _)| key.window.end >= from) {
-            let (timestamp, headers) = (key.window.end, headers.clone());
+            let timestamp = key.window.end;
+            let headers = headers.clone();
             let record = Record {
                 key,
                 value: Change::latest(Some(found), None),

@@ -145,7 +145,8 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         context: &mut Context<'_, Out<K, A>>,
         record: &NewRecord<'_, K, V>,
     ) -> Result<(), Failure> {
-        let (time, difference) = (record.timestamp, self.windows.difference);
+        let time = record.timestamp;
+        let difference = self.windows.difference;
         let from = (time - 2 * difference).max(0);
         let mut around = Neighbours::default();
         let found =

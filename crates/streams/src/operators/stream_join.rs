@@ -53,7 +53,8 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
             return context.forward(record);
         };
         // With its bytes made first, the record need not be cloned.
-        let (key, timestamp) = (store.format.key(key)?, record.timestamp);
+        let key = store.format.key(key)?;
+        let timestamp = record.timestamp;
         let value = record
             .value
             .as_ref()
@@ -140,10 +141,8 @@ pub(crate) fn side<K: Datum, A: Datum, B: Datum, R: Datum>(
         let sides = (plan.is_left, plan.outer && plan.other_is_outer);
         let open = |name| UnmatchedRecords::open(init, name, clock, plan.windows, sides);
         let unmatched = plan.unmatched.clone().map(open).transpose()?;
-        let (this, other) = (
-            init.store(&plan.this.name)?,
-            Windows::open(init, &plan.other, 0)?,
-        );
+        let this = init.store(&plan.this.name)?;
+        let other = Windows::open(init, &plan.other, 0)?;
         init.clocks.register_join_store(clock, this, other.id);
         let latest = init.stores.latest_time(this);
         Ok(Side {
@@ -177,7 +176,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
 
     /// Returns the time by which a record is late, because a partner may have expired or have been sent without it.
     fn late_time(&self, engine: &mut Engine, alone: bool) -> i64 {
-        let (clock, stores) = (engine.clocks.get(self.clock), &engine.stores);
+        let clock = engine.clocks.get(self.clock);
+        let stores = &engine.stores;
         if !alone {
             let sends_partners = self.unmatched.is_some() && self.plan.other_is_outer;
             return if sends_partners && clock.watermark.is_some() {
@@ -220,7 +220,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
             };
             match joined {
                 Ok(joined) => {
-                    let (key, headers) = (Some(key), headers.clone());
+                    let key = Some(key);
+                    let headers = headers.clone();
                     let joined = Record {
                         key,
                         value: Some(joined),
@@ -231,7 +232,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
                 }
                 // The current record is not to blame for one that has waited.
                 Err(failure) => {
-                    let (key, value) = (Some(place.slice(9..)), Some(value));
+                    let key = Some(place.slice(9..));
+                    let value = Some(value);
                     let record = InputRecord {
                         offset: -1,
                         timestamp: time,
@@ -294,7 +296,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
                 waiting.remove(context.engine, &waiting_key(at, !self.plan.is_left, key))?;
             }
             let joined = self.join(Some(key), Some(value), Some(&partner.value))?;
-            let (key, headers) = (record.key.clone(), record.headers.clone());
+            let key = record.key.clone();
+            let headers = record.headers.clone();
             context.forward(Record {
                 key,
                 value: Some(joined),

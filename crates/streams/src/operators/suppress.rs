@@ -50,7 +50,8 @@ impl<K: Datum, V: Datum> View<K, V> for SuppressedTable<K, V> {
 
     /// The values before the changes that are held back.
     fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
-        let (store, parent) = (init.store(&self.spec.name)?, self.parent.getter(init)?);
+        let store = init.store(&self.spec.name)?;
+        let parent = self.parent.getter(init)?;
         Ok(Box::new(SuppressedGetter {
             store,
             format: self.format.clone(),
@@ -130,7 +131,8 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
         let format = &self.table.format;
         let key = format.key(&record.key)?;
         let write = |value: &Option<V>| value.as_ref().map(|value| format.value(value)).transpose();
-        let (new, old) = (write(&record.value.new)?, write(&record.value.old)?);
+        let new = write(&record.value.new)?;
+        let old = write(&record.value.old)?;
         let before = engine
             .stores
             .get(self.store, &key)?
@@ -175,7 +177,8 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
                 held.old
             };
             let value = Change::latest(read(held.new)?, read(old)?);
-            let (timestamp, headers) = (held.timestamp, held.headers);
+            let timestamp = held.timestamp;
+            let headers = held.headers;
             context.forward_from(
                 origin,
                 Record {
@@ -226,7 +229,8 @@ impl<K: Datum, V: Datum> Operator for Suppress<K, V> {
 
 /// Returns [`Suppress::waiting`] and [`Suppress::max_lead`].
 fn index_by_time(stores: &Stores, store: StoreId) -> Result<(BTreeSet<(i64, Bytes)>, i64), Error> {
-    let (mut index, mut max_lead) = (BTreeSet::new(), 0);
+    let mut index = BTreeSet::new();
+    let mut max_lead = 0;
     for entry in stores.scan(store, &Bytes::new(), None, Order::Ascending) {
         let (key, value) = entry.map_err(Error::State)?;
         let held = BufferedChange::read(&value)?;

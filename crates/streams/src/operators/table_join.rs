@@ -67,7 +67,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> JoinedTable<K, A, B, R> {
     }
 
     fn sides(&self, init: &InitContext<'_>) -> Result<JoinedGetter<K, A, B, R>, Error> {
-        let (left, right) = (self.left.getter(init)?, self.right.getter(init)?);
+        let left = self.left.getter(init)?;
+        let right = self.right.getter(init)?;
         Ok(JoinedGetter {
             left,
             right,
@@ -116,15 +117,14 @@ struct JoinedGetter<K, A, B, R> {
 
 impl<K: Datum, A: Datum, B: Datum, R: Datum> Getter<K, R> for JoinedGetter<K, A, B, R> {
     fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<R>>, Failure> {
-        let (left, right) = (self.left.get(engine, key)?, self.right.get(engine, key)?);
+        let left = self.left.get(engine, key)?;
+        let right = self.right.get(engine, key)?;
         let times = [
             left.as_ref().map(|left| left.timestamp),
             right.as_ref().map(|right| right.timestamp),
         ];
-        let (left, right) = (
-            left.as_ref().map(|left| &left.value),
-            right.as_ref().map(|right| &right.value),
-        );
+        let left = left.as_ref().map(|left| &left.value);
+        let right = right.as_ref().map(|right| &right.value);
         let value = self.needs.join(&self.joiner, left, right)?;
         Ok(value.map(|value| ValueAndTimestamp {
             value,
@@ -265,7 +265,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
         engine: &Engine,
         record: &Record<K, Changes<A, B>>,
     ) -> Result<bool, Failure> {
-        let (sides, changes) = (&self.sides, &record.value);
+        let sides = &self.sides;
+        let changes = &record.value;
         Ok(
             (changes.left.is_none() && sides.left.is_pending(engine, &record.key)?)
                 || (changes.right.is_none() && sides.right.is_pending(engine, &record.key)?),
@@ -406,7 +407,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
         }
         let key = self.sides.identify(&record.key)?;
         if let Some(held) = self.held.get_mut(&key) {
-            let (first, then) = (&mut held.record, record.value);
+            let first = &mut held.record;
+            let then = record.value;
             let left = followed_by(first.value.left.take(), then.left);
             record.value = Changes {
                 left,

@@ -85,7 +85,8 @@ fn time_in(place: &[u8]) -> i64 {
 
 impl GraceBuffer {
     fn open(init: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
-        let (store, clock) = (init.store(name)?, init.clock(name, ClockKind::Buffer));
+        let store = init.store(name)?;
+        let clock = init.clock(name, ClockKind::Buffer);
         let mut sequence =
             i32::try_from(init.stores.operator_state(store).unwrap_or(0)).unwrap_or(0);
         for entry in init
@@ -196,7 +197,8 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
                 .as_ref()
                 .map(|value| grace.format.read_value(value))
                 .transpose()?;
-            let (timestamp, headers) = (held.timestamp, held.headers.clone());
+            let timestamp = held.timestamp;
+            let headers = held.headers.clone();
             let record = Record {
                 key: Some(grace.format.read_key(&key)?),
                 value,

@@ -393,7 +393,9 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             .store
             .format
             .keyed_in(&key, &mut self.key_buffer)?;
-        let (fold, mut index, mut slice) = (&self.fold, None, None);
+        let fold = &self.fold;
+        let mut index = None;
+        let mut slice = None;
         if let (Some(changed), Some(combine)) = (&mut self.changed, &self.combine)
             && let starts = self.windows.first_and_last_start(timestamp)
             && let last_closed = watermark - self.windows.grace - self.windows.size

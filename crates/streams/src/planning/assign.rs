@@ -99,7 +99,9 @@ pub(crate) fn lead(
     members: &[JoinedMember],
 ) -> (Vec<(String, Bytes)>, Vec<String>) {
     let tasks = leader.tasks;
-    let (mut joined, mut problems, mut responses) = (Vec::new(), Vec::new(), Vec::new());
+    let mut joined = Vec::new();
+    let mut problems = Vec::new();
+    let mut responses = Vec::new();
     for member in members {
         match read(member) {
             Ok(member) => joined.push(member),
@@ -221,14 +223,12 @@ fn read(member: &JoinedMember) -> Result<MemberSubscription<'_>, String> {
 
 fn other_topology(topics: &BTreeSet<Arc<str>>, member: &MemberSubscription<'_>) -> Option<String> {
     let topic = topics.symmetric_difference(&member.topics).next()?;
-    let (id, who) = (
-        member.id,
-        if topics.contains(topic) {
-            "this instance"
-        } else {
-            "that member"
-        },
-    );
+    let id = member.id;
+    let who = if topics.contains(topic) {
+        "this instance"
+    } else {
+        "that member"
+    };
     Some(format!(
         "member `{id}` has a different topology: only {who} reads `{topic}`; {SAME_TOPOLOGY}"
     ))

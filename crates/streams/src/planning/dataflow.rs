@@ -145,11 +145,9 @@ impl Dataflow {
 
 impl Traits {
     fn of(topology: &Topology, part: &Subtopology, parts: &[Subtopology]) -> Self {
-        let (mut reader, mut loops, mut ancestry) = (
-            Reader::default(),
-            BTreeSet::new(),
-            BTreeSet::from([id_of(part)]),
-        );
+        let mut reader = Reader::default();
+        let mut loops = BTreeSet::new();
+        let mut ancestry = BTreeSet::from([id_of(part)]);
         for repartition in &part.repartition_sources {
             let upstream = upstream_of(&repartition.topic, parts);
             ancestry.extend(&upstream);
@@ -214,7 +212,8 @@ fn cycles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Cycle> {
 }
 
 fn upstream_of(topic: &Arc<str>, parts: &[Subtopology]) -> BTreeSet<i32> {
-    let (mut upstream, mut topics) = (BTreeSet::new(), vec![topic]);
+    let mut upstream = BTreeSet::new();
+    let mut topics = vec![topic];
     while let Some(topic) = topics.pop() {
         for writer in parts
             .iter()
@@ -303,10 +302,8 @@ mod tests {
     fn a_stream_that_is_joined_with_itself_is_a_cycle() {
         let builder = StreamsBuilder::new();
         let stream = builder.stream("in", Consumed::with(Str, Str));
-        let (windows, joined) = (
-            crate::JoinWindows::of(Duration::ZERO),
-            crate::StreamJoined::with(Str, Str, Str).name("j"),
-        );
+        let windows = crate::JoinWindows::of(Duration::ZERO);
+        let joined = crate::StreamJoined::with(Str, Str, Str).name("j");
         stream.select_key(|_, value| value.clone()).join_stream(
             &stream,
             windows,

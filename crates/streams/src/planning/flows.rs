@@ -30,7 +30,8 @@ pub(crate) fn flows_of(topology: &Topology, application_id: &str) -> Vec<Flow> {
         let reorders = behind.iter().any(|node| !node.owned.is_empty());
         for node in behind {
             if let PlanKind::Sink(SinkTopic::One(topic)) = &node.kind {
-                let (input, output) = (Some(Arc::clone(&input)), topic.full_name(application_id));
+                let input = Some(Arc::clone(&input));
+                let output = topic.full_name(application_id);
                 flows.push(Flow {
                     group: application_id.into(),
                     input,
@@ -74,7 +75,9 @@ pub(crate) fn topics_behind(
     input: &Arc<str>,
     with_outputs: bool,
 ) -> Topics {
-    let (plan, mut topics, mut next) = (&*topology.0, Topics::new(), vec![Arc::clone(input)]);
+    let plan = &*topology.0;
+    let mut topics = Topics::new();
+    let mut next = vec![Arc::clone(input)];
     let sources = sources(plan, application_id);
     while let Some(input) = next.pop() {
         for node in sources
@@ -105,7 +108,8 @@ fn sources<'a>(plan: &'a Plan, application_id: &str) -> Vec<(Arc<str>, Vec<&'a P
         let PlanKind::Source { topics, .. } = &plan.nodes[at].kind else {
             continue;
         };
-        let (mut next, mut behind) = (BTreeSet::from([at]), Vec::new());
+        let mut next = BTreeSet::from([at]);
+        let mut behind = Vec::new();
         // Parents come before their children.
         while let Some(at) = next.pop_first() {
             behind.push(&plan.nodes[at]);
@@ -133,13 +137,11 @@ pub(crate) struct Upstream {
 impl Upstream {
     /// `written` has further topics that count as derived.
     pub(crate) fn of(inputs: &Topics, all: &[&Flow], written: &Topics) -> Self {
-        let (mut upstream, mut visited) = (
-            Self {
-                inputs: inputs.clone(),
-                ..Self::default()
-            },
-            Topics::new(),
-        );
+        let mut upstream = Self {
+            inputs: inputs.clone(),
+            ..Self::default()
+        };
+        let mut visited = Topics::new();
         for topic in inputs {
             upstream.add_writers(topic, all, &mut visited);
         }

@@ -66,7 +66,8 @@ impl Restoration {
         let follower = |spec: &StoreSpec| {
             let at =
                 TopicPartition::new(changelog_topic(application_id, &spec.name), task.partition);
-            let (name, store) = (Arc::clone(&spec.name), stores.find(&spec.name)?);
+            let name = Arc::clone(&spec.name);
+            let store = stores.find(&spec.name)?;
             let nothing = Checkpoint {
                 offset: 0,
                 written: 0,
@@ -140,7 +141,8 @@ impl Restoration {
     ) -> Result<(), Error> {
         let (state, task) = (self.stores.state().clone(), self.task);
         for follower in &mut self.followers {
-            let (name, at) = (&follower.name, &follower.at);
+            let name = &follower.name;
+            let at = &follower.at;
             let log = logs
                 .get(at)
                 .ok_or_else(|| client::Error::UnknownTopic(at.topic.to_string()))?;
@@ -542,7 +544,8 @@ mod tests {
 
     #[test]
     fn a_task_goes_on_elsewhere_with_the_same_state() {
-        let (here, there) = (State::default(), State::default());
+        let here = State::default();
+        let there = State::default();
         let (log, last) = count(&here, 0..5);
         assert_eq!(last, 5);
         assert_eq!(restore(&there, &log, 0, 0).len(), 3);
@@ -550,7 +553,8 @@ mod tests {
             offset_sum(&topology(), TASK, &there).unwrap(),
             Some(log.len() as i64)
         );
-        let (here, there) = (count(&here, 5..9), count(&there, 5..9));
+        let here = count(&here, 5..9);
+        let there = count(&there, 5..9);
         assert_eq!(here.1, 9);
         assert_eq!(here, there, "the windows and sessions continue, too");
     }
@@ -577,10 +581,8 @@ mod tests {
             Task::open(&topology, Part::Subtopology(0), 3, options).unwrap()
         };
         let work = |task: &mut Task, timestamp: i64| {
-            let (key, value) = (
-                Some(Bytes::from_static(b"a")),
-                Some(Bytes::from_static(b"b")),
-            );
+            let key = Some(Bytes::from_static(b"a"));
+            let value = Some(Bytes::from_static(b"b"));
             let record = InputRecord {
                 offset: timestamp,
                 timestamp,
@@ -599,7 +601,8 @@ mod tests {
                 .partition(|record| &*record.topic == "out");
             (sent.len(), log)
         };
-        let (here, there) = (State::default(), State::default());
+        let here = State::default();
+        let there = State::default();
         let mut task = open(&here);
         let (sent, mut log) = work(&mut task, 0);
         assert_eq!(sent, 0);

@@ -158,7 +158,8 @@ impl WatermarkPlanner {
     /// Returns the latest watermark that has reached the reader with this sample.
     pub(crate) fn handle(&mut self, sample: &Sample) -> Option<Watermark> {
         self.note_progress(sample);
-        let (mut probes, new) = (std::mem::take(&mut self.probes), self.start_probe(sample));
+        let mut probes = std::mem::take(&mut self.probes);
+        let new = self.start_probe(sample);
         probes.retain(|probe| probe.waits_at_sources || !new.waits_at_sources);
         push_thinned(&mut probes, new);
         let arrived = probes
@@ -242,10 +243,8 @@ impl WatermarkPlanner {
                 stalled_for: Duration::ZERO,
             };
             let history = self.inputs.entry(id).or_insert(first);
-            let (last, has_backlog) = (
-                std::mem::replace(&mut history.last, input),
-                input.committed < input.end,
-            );
+            let last = std::mem::replace(&mut history.last, input);
+            let has_backlog = input.committed < input.end;
             if last.committed < input.end {
                 history.active_at = now;
             }

@@ -96,7 +96,8 @@ impl<A: Datum> ChangedAggregates<A> {
         if let Some(index) = self.indexes.get(key) {
             return *index;
         }
-        let (index, key) = (KeyIndex(self.keys.len()), CompactKey::from(key));
+        let index = KeyIndex(self.keys.len());
+        let key = CompactKey::from(key);
         self.count(engine, (0, ENTRY_SIZE + key.len()), (0, 0));
         self.indexes.insert(key.clone(), index);
         self.keys.push(ChangedKey {
@@ -155,7 +156,8 @@ impl<A: Datum> ChangedAggregates<A> {
             cause,
         };
         self.next_revision += 1;
-        let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].entries);
+        let found = self.find(key, suffix);
+        let entries = &mut self.keys[key.0].entries;
         let freed = match found {
             Ok(at) => (1, std::mem::replace(&mut entries[at], changed).size),
             Err(at) => {
@@ -196,11 +198,9 @@ impl<A: Datum> ChangedAggregates<A> {
         let Some((last, earlier)) = self.keys[key.0].entries.split_last() else {
             return Ok(false);
         };
-        let (start, end, at) = (
-            last.suffix.session_start(),
-            last.suffix.time(),
-            earlier.len(),
-        );
+        let start = last.suffix.session_start();
+        let end = last.suffix.time();
+        let at = earlier.len();
         let has_others = self.may_be_stored(key, time - gap)
             || earlier
                 .last()
@@ -249,7 +249,8 @@ impl<A: Datum> ChangedAggregates<A> {
         engine: &mut Engine,
         format: &Format<K, A>,
     ) -> Result<(), Failure> {
-        let (mut entries, mut buffer) = (Vec::with_capacity(self.records), Vec::new());
+        let mut entries = Vec::with_capacity(self.records);
+        let mut buffer = Vec::new();
         self.count(engine, (0, 0), (self.records, self.bytes));
         self.indexes = KeyMap::default();
         let keys = std::mem::take(&mut self.keys);

@@ -189,7 +189,8 @@ impl Engine {
     /// the disorder between writers: a record that was late in its source partition stays so.
     #[inline]
     pub(crate) fn observe_for_lateness(&mut self, id: ClockId, time: i64) -> i64 {
-        let (stream_time, latest) = (self.clocks.observe(id, time), self.clocks.get(id).latest);
+        let stream_time = self.clocks.observe(id, time);
+        let latest = self.clocks.get(id).latest;
         if latest == stream_time || latest == time {
             return stream_time;
         }

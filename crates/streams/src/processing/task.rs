@@ -256,7 +256,8 @@ impl Task {
 
     /// Returns the metadata to commit with the offset of a partition.
     pub(crate) fn offset_metadata(&self, at: &TopicPartition) -> String {
-        let (closed, mut clocks) = (self.engine.stores.closed(), self.committed_times(at));
+        let closed = self.engine.stores.closed();
+        let mut clocks = self.committed_times(at);
         for (name, count) in self.skipped_records() {
             clocks.push((TimeEntry::Skipped(name).name(), count.cast_signed()));
         }
@@ -410,7 +411,8 @@ fn add_operator(
     children: Arc<[usize]>,
     application_id: &str,
 ) -> Result<(), Error> {
-    let (index, traits) = (engine.nodes.len(), node.traits);
+    let index = engine.nodes.len();
+    let traits = node.traits;
     let Engine {
         stores,
         globals,

@@ -221,7 +221,8 @@ impl<K: 'static, V: 'static> Windows<K, V> {
         sequence: i32,
         stamped: Option<Bytes>,
     ) -> Result<(), Failure> {
-        let (suffix, cause) = (Suffix::window(start, sequence), engine.cause(self.id));
+        let suffix = Suffix::window(start, sequence);
+        let cause = engine.cause(self.id);
         match stamped {
             Some(value) => engine
                 .stores

@@ -144,11 +144,9 @@ fn start_thread(
     thread: StreamThread,
     workers: &Arc<Workers>,
 ) -> Result<Job<()>, Error> {
-    let (control, owner, kept) = (
-        thread.control(),
-        Arc::downgrade(shared),
-        Arc::clone(workers),
-    );
+    let control = thread.control();
+    let owner = Arc::downgrade(shared);
+    let kept = Arc::clone(workers);
     let (report, outcome) = oneshot::channel();
     let run = Box::pin(async move {
         let mut run = Box::pin(thread.run());
@@ -165,10 +163,8 @@ fn start_thread(
     if shared.tuning.pool.is_some() {
         workers.run_on_demand(run);
     } else {
-        let (thread, workers) = (
-            std::thread::Builder::new().name("streams".to_owned()),
-            Arc::clone(workers),
-        );
+        let thread = std::thread::Builder::new().name("streams".to_owned());
+        let workers = Arc::clone(workers);
         thread
             .spawn(move || workers.handle().block_on(run))
             .map_err(|error| Error::Thread(error.into()))?;

@@ -161,10 +161,8 @@ impl StreamThread {
 
     /// Works until the instance stops, or until something fails permanently.
     pub(super) async fn run(mut self) -> Result<(), Error> {
-        let (mut cancelled, mut aborted) = (
-            self.control.cancelled.subscribe(),
-            self.shared.lifecycle.abort_signal(),
-        );
+        let mut cancelled = self.control.cancelled.subscribe();
+        let mut aborted = self.shared.lifecycle.abort_signal();
         let limit = self.shared.tuning.stop_timeout;
         let ended = tokio::select! {
             biased;

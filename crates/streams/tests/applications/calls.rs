@@ -75,7 +75,8 @@ fn sensitive(map: impl Fn(&Stream) -> Stream) -> Topology {
     let builder = StreamsBuilder::new();
     let read = |topic| builder.stream(topic, Consumed::with(Str, Str));
     let write = |stream: Stream, topic| stream.to(topic, Produced::with(Str, Str));
-    let (mapped, second) = (map(&read("a")), Duration::from_secs(1));
+    let mapped = map(&read("a"));
+    let second = Duration::from_secs(1);
     let table = builder.table("t", Consumed::with(Str, Str), Materialized::named("t"));
     let found = map(&mapped.left_join(&table, Joined::new(), |_, value, row| {
         format!("{value} {row:?}")
@@ -111,15 +112,11 @@ fn results_are_those_of_a_blocking_function_although_calls_end_in_any_order() {
     });
     for seed in 0..8 {
         let [blocking, concurrent] = [&blocking, &concurrent].map(|topology| {
-            let (mut rig, mut dice) = (
-                Rig::with(topology, seed % 2 == 0, ErrorPolicy::default()),
-                Dice(seed),
-            );
+            let mut rig = Rig::with(topology, seed % 2 == 0, ErrorPolicy::default());
+            let mut dice = Dice(seed);
             for number in 0..300 {
-                let (topic, key) = (
-                    ["a", "a", "b", "t"][dice.below(4)],
-                    dice.below(6).to_string(),
-                );
+                let topic = ["a", "a", "b", "t"][dice.below(4)];
+                let key = dice.below(6).to_string();
                 rig.offer(
                     topic,
                     &key,
@@ -185,7 +182,8 @@ fn gated(
     gate: &Arc<Semaphore>,
     started: &Arc<AtomicUsize>,
 ) -> Topology {
-    let (gate, started) = (Arc::clone(gate), Arc::clone(started));
+    let gate = Arc::clone(gate);
+    let started = Arc::clone(started);
     between(topics, |stream| {
         stream.map_values_async(concurrency, move |_, value| {
             started.fetch_add(1, Ordering::Relaxed);
@@ -290,7 +288,8 @@ async fn errors_of_calls_go_to_the_policy_and_outages_do_not() {
 
 #[test]
 fn the_siblings_treat_nulls_as_their_blocking_forms_do() {
-    let (one, seen) = (Concurrency::of(1), Arc::new(AtomicUsize::new(0)));
+    let one = Concurrency::of(1);
+    let seen = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&seen);
     let mut rig = Rig::new(&through(|stream| {
         let same = stream.map_values_async(one, |_, value| async { Text::Ok(value) });
@@ -393,11 +392,9 @@ pub(crate) async fn end_while_calls_hang(place: &Place, guarantee: Guarantee) {
     }
     let numbers = || (0..200).map(|number| (number.to_string(), number.to_string()));
     place.send("in", numbers()).await;
-    let (input, output, started) = (
-        place.name("in"),
-        place.name("out"),
-        Arc::new(AtomicUsize::new(0)),
-    );
+    let input = place.name("in");
+    let output = place.name("out");
+    let started = Arc::new(AtomicUsize::new(0));
     let start = async |permits| {
         let gate = Arc::new(Semaphore::new(permits));
         let topology = gated([&input, &output], Concurrency::of(16), &gate, &started);
@@ -440,7 +437,8 @@ async fn slow_calls_of_one_partition_make_no_record_late_behind_a_repartition() 
     place.create("out", 1).await;
     let start = testkit::now_ms() / 1000 * 1000 - RECORDS * 1000;
     for number in 0..RECORDS {
-        let (key, partition) = (number.to_string(), (number % 3) as i32);
+        let key = number.to_string();
+        let partition = (number % 3) as i32;
         let record = client::producer::Record {
             topic: "in",
             partition: Some(partition),

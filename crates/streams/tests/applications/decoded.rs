@@ -59,13 +59,11 @@ fn flat(table: &KTable<Windowed<String>, String>) -> Stream {
 
 /// Returns the records of each commit, and the number of calls of the store's serde.
 fn run(build: Build, stays_decoded: bool) -> (Vec<Vec<OutputRecord>>, usize) {
-    let (builder, texts) = (
-        StreamsBuilder::new(),
-        Texts {
-            stays_decoded,
-            calls: Arc::default(),
-        },
-    );
+    let builder = StreamsBuilder::new();
+    let texts = Texts {
+        stays_decoded,
+        calls: Arc::default(),
+    };
     let store = Materialized::named("store").keys(Str).values(texts.clone());
     build(
         &builder,
@@ -79,12 +77,15 @@ fn run(build: Build, stays_decoded: bool) -> (Vec<Vec<OutputRecord>>, usize) {
         ..TaskOptions::new("app")
     };
     let mut task = Task::open(&builder.build().unwrap(), Part::Whole, 0, options).unwrap();
-    let (mut commits, mut outputs, mut random) = (Vec::new(), Vec::new(), 1_u64);
+    let mut commits = Vec::new();
+    let mut outputs = Vec::new();
+    let mut random = 1_u64;
     for offset in 0..3000 {
         random = random
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
-        let (key, delay) = ((random >> 60) % 5, ((random >> 32) % 60).cast_signed());
+        let key = (random >> 60) % 5;
+        let delay = ((random >> 32) % 60).cast_signed();
         let value = (offset % 97 != 0).then(|| Bytes::from(format!("{}", offset % 10)));
         let key = Some(Bytes::from(key.to_string()));
         let record = InputRecord {
@@ -191,7 +192,8 @@ fn aggregates_that_change_in_place() {
 
 #[test]
 fn a_policy_without_copies_still_knows_the_offset_of_a_failed_result() {
-    let (builder, (sender, failures)) = (StreamsBuilder::new(), std::sync::mpsc::channel());
+    let builder = StreamsBuilder::new();
+    let (sender, failures) = std::sync::mpsc::channel();
     let counts = builder
         .stream("in", Consumed::with(Str, Str))
         .group_by_key(Grouped::with(Str, Str));
@@ -264,13 +266,11 @@ fn lookups_in_a_table_that_changes() {
 
 #[test]
 fn a_record_whose_time_is_in_its_value_is_decoded_once() {
-    let (builder, texts) = (
-        StreamsBuilder::new(),
-        Texts {
-            stays_decoded: false,
-            calls: Arc::default(),
-        },
-    );
+    let builder = StreamsBuilder::new();
+    let texts = Texts {
+        stays_decoded: false,
+        calls: Arc::default(),
+    };
     let time =
         |record: &Record<_, Option<String>>, _| record.value.as_ref().unwrap().parse().unwrap();
     builder

@@ -42,10 +42,8 @@ impl Stall {
     fn at(proxy: &Proxy, key: ApiKey) -> Self {
         let (fate, decision) = mpsc::channel();
         let has_begun = Arc::new(AtomicBool::new(false));
-        let (begun, state) = (
-            Arc::clone(&has_begun),
-            Mutex::new((decision, false, Fate::Pass)),
-        );
+        let begun = Arc::clone(&has_begun);
+        let state = Mutex::new((decision, false, Fate::Pass));
         proxy.set_rule(move |exchange| {
             let (decision, has_records, fate) = &mut *state.lock().unwrap();
             *has_records |= exchange.key == ApiKey::Produce;

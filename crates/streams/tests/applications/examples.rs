@@ -133,10 +133,8 @@ fn a_visit_ends_after_half_an_hour_of_silence() {
 
 #[test]
 fn the_guide_shows_a_whole_application() {
-    let (guide, first) = (
-        include_str!("../../../../docs/streams/README.md"),
-        include_str!("../../examples/first.rs"),
-    );
+    let guide = include_str!("../../../../docs/streams/README.md");
+    let first = include_str!("../../examples/first.rs");
     assert!(
         guide.contains(first),
         "docs/streams/README.md differs from examples/first.rs"

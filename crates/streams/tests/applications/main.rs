@@ -145,7 +145,8 @@ impl Place {
     async fn send(&self, topic: &str, records: impl IntoIterator<Item = (String, String)>) {
         let topic = &self.name(topic);
         for (key, value) in records {
-            let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+            let key = Some(key.as_bytes());
+            let value = Some(value.as_bytes());
             self.producer
                 .send(Record {
                     topic,

@@ -108,7 +108,8 @@ async fn run_child(place: &Place, role: &str, folder: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn state_ten_times_the_budget_stays_within_it() {
-    let (place, case) = (Place::new().await, Case::from_environment());
+    let place = Place::new().await;
+    let case = Case::from_environment();
     place.create("in", PARTITIONS as i32).await;
     place
         .send(
@@ -149,7 +150,8 @@ async fn an_instance() {
             .raw_store("large")
             .unwrap()
             .with_standbys(0);
-        let (mut scan, mut keys) = (store.all(), 0);
+        let mut scan = store.all();
+        let mut keys = 0;
         while let Some(entry) = scan.next().await.unwrap() {
             assert_eq!(entry.value.len(), case.value_bytes);
             keys += 1;

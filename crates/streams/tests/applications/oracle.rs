@@ -182,11 +182,9 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
     };
     for input in case["input"].as_array().into_iter().flatten() {
         let topic = input[0].as_str().unwrap_or_default();
-        let (key, value, timestamp) = (
-            text(&input[1]),
-            text(&input[2]),
-            input[3].as_i64().unwrap_or_default(),
-        );
+        let key = text(&input[1]);
+        let value = text(&input[2]);
+        let timestamp = input[3].as_i64().unwrap_or_default();
         let record = InputRecord {
             key,
             value,

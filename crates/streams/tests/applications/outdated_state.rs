@@ -192,7 +192,8 @@ fn write_earlier_folder(folder: &Path, count: i64, now: i64) {
             Some(Bytes::from(parts.concat())),
         )
     };
-    let (one, now) = (&1_i64.to_be_bytes(), &now.to_be_bytes());
+    let one = &1_i64.to_be_bytes();
+    let now = &now.to_be_bytes();
     let entries = vec![
         row(b"\0\0\0\0changelog\0counts\x000\0", &[one, now]),
         row(b"\0\0\0\0input\0in\x000\0", &[one, now]),

@@ -135,7 +135,8 @@ fn a_store_of_another_kind_is_an_error() {
 
 #[test]
 fn ranges_see_committed_and_uncommitted_entries_and_allow_deletions() {
-    let (builder, store) = (StreamsBuilder::new(), Store::new("numbers", Str, I64));
+    let builder = StreamsBuilder::new();
+    let store = Store::new("numbers", Str, I64);
     builder.add_store(&store);
     let mut rig = Rig::new(&scripted(builder, &["numbers"], move |context, step| {
         let key = |number: i64| format!("{number:04}");
@@ -182,14 +183,13 @@ fn ranges_see_committed_and_uncommitted_entries_and_allow_deletions() {
 #[test]
 fn window_and_session_stores_find_times_and_forget_old_ones() {
     let builder = StreamsBuilder::new();
-    let (windows, sessions) = (
-        WindowStore::new("w", Str, I64, MINUTE),
-        SessionStore::new("s", Str, I64, MINUTE),
-    );
+    let windows = WindowStore::new("w", Str, I64, MINUTE);
+    let sessions = SessionStore::new("s", Str, I64, MINUTE);
     builder.add_window_store(&windows);
     builder.add_session_store(&sessions);
     let mut rig = Rig::new(&scripted(builder, &["w", "s"], move |context, time| {
-        let (key, time) = ("k".to_owned(), time.parse::<i64>()?);
+        let key = "k".to_owned();
+        let time = time.parse::<i64>()?;
         windows.put(context, &key, time, Some(&time))?;
         sessions.put(
             context,
@@ -264,15 +264,14 @@ fn a_step_takes_many_records_of_a_processor_and_ends_at_its_limit() {
 
 #[tokio::test]
 async fn a_flush_ends_at_its_deadline_and_an_interrupt_before_the_next_call() {
-    let (calls, interrupt) = (
-        Arc::new(AtomicUsize::new(0)),
-        Arc::new(AtomicBool::new(false)),
-    );
+    let calls = Arc::new(AtomicUsize::new(0));
+    let interrupt = Arc::new(AtomicBool::new(false));
     let builder = StreamsBuilder::new();
     let grouped = builder
         .stream("in", Consumed::with(Str, Str))
         .group_by_key(Grouped::with(Str, Str));
-    let (counted, flag) = (Arc::clone(&calls), Arc::clone(&interrupt));
+    let counted = Arc::clone(&calls);
+    let flag = Arc::clone(&interrupt);
     grouped
         .count(Materialized::named("counts"))
         .to_stream()
@@ -338,10 +337,8 @@ async fn a_partitioner_knows_the_partitions_of_its_topic() {
     place.read_until("out", |records| records.len() == 5).await;
     application.stop().await.unwrap();
     let mut consumer = client::Consumer::new(&place.cluster, Default::default());
-    let (start, end) = (
-        client::consumer::Start::Earliest,
-        client::consumer::End::Latest,
-    );
+    let start = client::consumer::Start::Earliest;
+    let end = client::consumer::End::Latest;
     consumer
         .assign_topic("out", &[3], start, end)
         .await
@@ -400,10 +397,8 @@ fn cogrouped_streams_share_their_windows() {
                 .group_by_key(Grouped::with(Str, Str))
         };
         let add = |_: &String, value: &String, all: String| all + value;
-        let (both, store) = (
-            read("x").cogroup(add).cogroup(&read("y"), add),
-            Materialized::named("all").values(Str),
-        );
+        let both = read("x").cogroup(add).cogroup(&read("y"), add);
+        let store = Materialized::named("all").values(Str);
         let table = match kind {
             0 => both
                 .windowed_by(Tumbling::of(MINUTE))

@@ -133,11 +133,9 @@ async fn send(place: &Place, times: &[i64]) -> i64 {
         .flat_map(|key| times.iter().map(move |time| (key, time)))
     {
         let value = format!("{key}@{time}");
-        let (key, value, timestamp) = (
-            Some(key.as_bytes()),
-            Some(value.as_bytes()),
-            Some(zero + time),
-        );
+        let key = Some(key.as_bytes());
+        let value = Some(value.as_bytes());
+        let timestamp = Some(zero + time);
         place
             .producer
             .send(Record {
@@ -403,7 +401,8 @@ async fn a_standby_answers_while_the_active_instance_does_not() {
 async fn a_query_that_cannot_work_says_why() {
     let (place, one, two) = start_two("0").await;
     send(&place, &[0]).await;
-    let (queries, a) = (one.queries, "a".to_owned());
+    let queries = one.queries;
+    let a = "a".to_owned();
     let counts = queries.store("counts", Str, I64).unwrap();
     until(all_counts(1), async || show(counts.all(), 0).await).await;
     let other_secret = queries

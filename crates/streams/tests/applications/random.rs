@@ -147,7 +147,9 @@ async fn start(
         buffered_records: random.pick(&[3, 50, 1000]),
         ..place.config(APPLICATION)
     };
-    let (threads, caches, commits) = (config.threads, config.caches, config.commit_interval);
+    let threads = config.threads;
+    let caches = config.caches;
+    let commits = config.commit_interval;
     println!(
         "  start: {threads} threads, caches {caches}, commits {commits:?}, on disk {is_on_disk}"
     );
@@ -173,7 +175,8 @@ async fn send(place: &Place, inputs: &[Input]) {
     } in inputs
     {
         let value = value.map(i64::to_be_bytes);
-        let (key, value) = (Some(key.as_bytes()), value.as_ref().map(|bytes| &bytes[..]));
+        let key = Some(key.as_bytes());
+        let value = value.as_ref().map(|bytes| &bytes[..]);
         let record = Record {
             topic,
             key,
@@ -189,7 +192,8 @@ async fn send(place: &Place, inputs: &[Input]) {
 /// Results are written before offsets are committed. So nothing more comes once the committed offsets are the ends that
 /// the topics have afterwards.
 async fn wait_until_idle(place: &Place, program: &Program, instances: &[Application]) {
-    let (admin, began) = (Admin::new(&place.cluster), Instant::now());
+    let admin = Admin::new(&place.cluster);
+    let began = Instant::now();
     loop {
         let committed = admin.group_offsets(APPLICATION).await.unwrap_or_default();
         let topics = admin.list_topics().await.unwrap();

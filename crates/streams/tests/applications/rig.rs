@@ -43,7 +43,8 @@ impl Rig {
     pub(crate) fn offer(&mut self, topic: &str, key: &str, value: Option<&str>, timestamp: i64) {
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         let offset = self.offsets.entry(topic.to_owned()).or_default();
-        let (key, value) = (Some(bytes(key)), value.map(bytes));
+        let key = Some(bytes(key));
+        let value = value.map(bytes);
         let record = InputRecord {
             offset: *offset,
             timestamp,

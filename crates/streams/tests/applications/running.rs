@@ -62,7 +62,8 @@ async fn send_at(
 ) {
     let topic = &place.name(topic);
     for (key, value, time) in records {
-        let (key, value) = (key.as_deref().map(str::as_bytes), Some(value.as_bytes()));
+        let key = key.as_deref().map(str::as_bytes);
+        let value = Some(value.as_bytes());
         place
             .producer
             .send(Record {

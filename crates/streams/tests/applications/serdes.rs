@@ -30,13 +30,11 @@ const TEA: &[u8] = b"\0\0\0\0\x01\x06tea\x06";
 
 #[test]
 fn records_have_confluents_wire_format() {
-    let (registry, order) = (
-        SchemaRegistry::in_memory(),
-        Order {
-            item: "tea".into(),
-            cents: 3,
-        },
-    );
+    let registry = SchemaRegistry::in_memory();
+    let order = Order {
+        item: "tea".into(),
+        cents: 3,
+    };
     for (topic, serde, format, expected) in [
         ("a", registry.avro(AVRO), Format::Avro, TEA),
         (
@@ -311,7 +309,8 @@ async fn a_global_table_and_a_scan_lose_nothing_in_an_outage_of_the_registry() {
             .avro::<Order>(AVRO)
             .unwrap()
     };
-    let (of_table, of_query) = (Arc::new(Registry::default()), Arc::new(Registry::default()));
+    let of_table = Arc::new(Registry::default());
+    let of_query = Arc::new(Registry::default());
     let builder = StreamsBuilder::new();
     let offers = builder.global_table(
         "offers",

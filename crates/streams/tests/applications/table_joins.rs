@@ -83,7 +83,9 @@ impl Generator {
             return self.inputs[self.dice.below(self.inputs.len())].clone();
         }
         let (left, mut rows) = self.table(depth - 1);
-        let (kind, is_stored, store) = (self.dice.below(7), self.dice.below(2) == 0, self.store());
+        let kind = self.dice.below(7);
+        let is_stored = self.dice.below(2) == 0;
+        let store = self.store();
         if kind == 0 {
             let keep = |_: &String, value: &String| !value.contains('0');
             rows.retain(|key, value| keep(key, value));
@@ -126,9 +128,8 @@ impl Generator {
                     [left, right].map(|table| table.filter_into(self.store(), |_, _| true));
                 let [left, right] = [left, right]
                     .map(|table| table.map_values_into(self.store(), |_, value| value.clone()));
-                let (left, key) = (left.named(self.name()), |_: &String, value: &String| {
-                    foreign(value)
-                });
+                let left = left.named(self.name());
+                let key = |_: &String, value: &String| foreign(value);
                 match kind {
                     5 => left.join_foreign(&right, key, store, inner),
                     _ => left.left_join_foreign(&right, key, store, optional),
@@ -194,7 +195,9 @@ fn check(seed: u64) {
             rows.collect(),
         ));
     }
-    let (depth, is_counted, caches) = (1 + dice.below(3), dice.below(2) == 0, dice.below(5) > 0);
+    let depth = 1 + dice.below(3);
+    let is_counted = dice.below(2) == 0;
+    let caches = dice.below(5) > 0;
     let (result, expected) = Generator {
         dice: Dice(!seed),
         inputs,
@@ -249,7 +252,8 @@ fn topology(build: impl FnOnce(&StreamsBuilder)) -> Topology {
 #[test]
 fn changes_of_both_sides_between_two_commits_give_one_result() {
     let mut rig = Rig::new(&topology(|builder| {
-        let (left, right) = (read(builder, "l"), read(builder, "r"));
+        let left = read(builder, "l");
+        let right = read(builder, "r");
         write(
             &left.join(&right, |left, right| pair(Some(left), Some(right))),
             "inner",
@@ -298,10 +302,8 @@ fn tracks_with_albums(tracks: Materialized<String, String>) -> Topology {
         let tracks = builder
             .table("tracks", Consumed::with(Str, Str), tracks)
             .named("join");
-        let (albums, store) = (
-            read(builder, "albums"),
-            Materialized::named("joined").values(Str),
-        );
+        let albums = read(builder, "albums");
+        let store = Materialized::named("joined").values(Str);
         let join = |track: &String, album: &String| pair(Some(track), Some(album));
         write(
             &tracks.join_foreign(&albums, |_, track| foreign(track), store, join),
@@ -326,10 +328,8 @@ fn a_partner_that_comes_and_goes_between_two_commits_leaves_no_row() {
 fn a_subscription_and_a_change_of_its_partner_give_one_result() {
     let joins = topology(|builder| {
         let store = Materialized::named("joined").values(Str).without_cache();
-        let (tracks, albums) = (
-            read(builder, "tracks").named("join"),
-            read(builder, "albums"),
-        );
+        let tracks = read(builder, "tracks").named("join");
+        let albums = read(builder, "albums");
         write(
             &tracks.join_foreign(
                 &albums,

@@ -29,10 +29,8 @@ struct Service {
 
 impl Service {
     fn start(place: &Place) -> Self {
-        let (address, folder) = (
-            format!("127.0.0.1:{}", testkit::free_port()),
-            tempfile::tempdir().unwrap(),
-        );
+        let address = format!("127.0.0.1:{}", testkit::free_port());
+        let folder = tempfile::tempdir().unwrap();
         let arguments = format!(
             "web_service\n--bootstrap-server={}\n--listen={address}\n--session-timeout=3000\n--state={}",
             place.address,
@@ -120,7 +118,8 @@ impl Drop for Service {
 async fn the_service_goes_on_when_one_of_two_instances_is_killed() {
     let place = Place::new().await;
     place.create("payments", 4).await;
-    let (mut one, two) = (Service::start(&place), Service::start(&place));
+    let mut one = Service::start(&place);
+    let two = Service::start(&place);
     for service in [&one, &two] {
         service
             .get_until("/health", |health| health == "RUNNING")

@@ -59,10 +59,8 @@ impl Error {
         if let Some(login) = causes().find_map(|cause| cause.downcast_ref::<Self>()) {
             return login.clone();
         }
-        let (text, root) = (
-            error.to_string(),
-            causes().last().map(ToString::to_string).unwrap_or_default(),
-        );
+        let text = error.to_string();
+        let root = causes().last().map(ToString::to_string).unwrap_or_default();
         if root.starts_with("invalid peer certificate") {
             return Self::refused(format!(
                 "{root}; check the host name, or name the issuer's certificate in SSL_CERT_FILE"

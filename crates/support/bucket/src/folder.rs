@@ -43,7 +43,8 @@ impl Folder {
     }
 
     pub(crate) fn write(&self, key: &str, content: &[u8], may_replace: bool) -> io::Result<()> {
-        let (files, path) = (&*self.files, self.root.join(key));
+        let files = &*self.files;
+        let path = self.root.join(key);
         let parent = path.parent().unwrap_or(&self.root);
         self.check_root()?;
         self.make(parent)?;

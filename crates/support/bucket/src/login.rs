@@ -40,7 +40,8 @@ pub(crate) async fn send(request: Request) -> Result<String> {
             error.to_string(),
         )
     })?;
-    let (status, text) = (response.status.as_u16(), response.text());
+    let status = response.status.as_u16();
+    let text = response.text();
     if response.status.is_success() {
         return Ok(text);
     }

@@ -100,10 +100,8 @@ impl Store {
     /// Refuses a store in which [`Self::create`] replaces an object.
     pub fn check_conditional_writes(&self) -> Pending<'_, Result<()>> {
         Box::pin(async move {
-            let (key, content) = (
-                format!("probes/{}", uuid::Uuid::new_v4().simple()),
-                Bytes::from_static(b"probe"),
-            );
+            let key = format!("probes/{}", uuid::Uuid::new_v4().simple());
+            let content = Bytes::from_static(b"probe");
             self.put(&key, content.clone()).await?;
             let second = self.create(&key, content).await;
             self.delete(&key).await?;
@@ -312,7 +310,8 @@ impl Store {
                 "the key {key:?} lies outside of {self}"
             )));
         }
-        let (folder, owned) = (folder.clone(), key.to_owned());
+        let folder = folder.clone();
+        let owned = key.to_owned();
         let done = threads.blocking(move || match work(&folder, &owned) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 folder.check_root().and(Err(error))

@@ -114,7 +114,8 @@ impl Layers<'_> {
     /// Every value was checked when it was set, so an unreadable one comes from another release. The default replaces it.
     /// But unreadable settings of retention keep all records, because they may have said so.
     pub fn topic_config_and_errors(&self, own: &Properties) -> (TopicConfig, Vec<Error>) {
-        let (mut config, mut errors) = (TopicConfig::default(), Vec::new());
+        let mut config = TopicConfig::default();
+        let mut errors = Vec::new();
         for setting in TopicConfig::settings() {
             let Some(value) = self.resolve(setting, own) else {
                 continue;
@@ -130,7 +131,8 @@ impl Layers<'_> {
     /// Returns the record limits of a topic that has `own` values, and an error for each value that cannot be read. The
     /// default replaces such a value.
     pub fn record_limits(&self, own: &Properties) -> (RecordLimits, Vec<Error>) {
-        let (mut limits, mut errors) = (RecordLimits::default(), Vec::new());
+        let mut limits = RecordLimits::default();
+        let mut errors = Vec::new();
         for setting in RecordLimits::settings() {
             let Some(value) = self.resolve(setting, own) else {
                 continue;
@@ -143,7 +145,8 @@ impl Layers<'_> {
     /// Returns the settings of a group that has `own` values, and an error for each value that cannot be read. The default
     /// replaces such a value. [`ServerConfig::limit_group_settings`](crate::ServerConfig::limit_group_settings) applies the bounds.
     pub fn group_settings(&self, own: &Properties) -> (GroupSettings, Vec<Error>) {
-        let (mut settings, mut errors) = (GroupSettings::default(), Vec::new());
+        let mut settings = GroupSettings::default();
+        let mut errors = Vec::new();
         for setting in GroupSettings::settings() {
             let Some(value) = self.resolve(setting, own) else {
                 continue;

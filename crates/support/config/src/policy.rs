@@ -283,7 +283,8 @@ impl Policy {
         &self,
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<Vec<Notice>, Refusals> {
-        let (mut notices, mut refusals) = (Vec::new(), Vec::new());
+        let mut notices = Vec::new();
+        let mut refusals = Vec::new();
         for (key, value) in settings {
             match self.judge(key.as_ref(), value.as_ref()) {
                 Verdict::Obeyed => {}

@@ -74,7 +74,8 @@ impl ServerConfig {
         properties: &Properties,
         stored: &Properties,
     ) -> Result<Vec<Notice>, Refusals> {
-        let (mut notices, mut refusals) = (Vec::new(), Vec::new());
+        let mut notices = Vec::new();
+        let mut refusals = Vec::new();
         for (key, value) in properties
             .iter()
             .filter(|(key, value)| stored.get(*key) != Some(*value))

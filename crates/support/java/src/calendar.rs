@@ -41,7 +41,8 @@ const JULIAN_EPOCH: i64 = 719_470;
 pub fn date_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + GREGORIAN_EPOCH;
     // An era has 400 years.
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+    let era = days.div_euclid(146_097);
+    let day = days.rem_euclid(146_097);
     let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
     from_march(era * 400 + year, day - (365 * year + year / 4 - year / 100))
 }
@@ -58,7 +59,8 @@ pub fn days_from_date(year: i64, month: i64, day: i64) -> i64 {
 pub(crate) fn julian_date_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + JULIAN_EPOCH;
     // An era has four years.
-    let (era, day) = (days.div_euclid(1_461), days.rem_euclid(1_461));
+    let era = days.div_euclid(1_461);
+    let day = days.rem_euclid(1_461);
     let year = (day - day / 1_460) / 365;
     from_march(era * 4 + year, day - 365 * year)
 }

@@ -85,7 +85,8 @@ impl Pattern {
 
     /// Returns the parts between the matches. Unlike `String.split`, it keeps empty parts at both ends.
     pub fn split<'t>(&self, text: &'t str) -> Result<Vec<&'t str>, Error> {
-        let (mut parts, mut start) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut start = 0;
         for found in self.0.find_iter(text) {
             let found = found.map_err(|error| convert(&error))?;
             parts.push(&text[start..found.start()]);
@@ -134,7 +135,8 @@ impl Pattern {
         matches: impl Iterator<Item = Result<Match<'t>, Error>>,
         max_bytes: usize,
     ) -> Result<String, Error> {
-        let (mut result, mut end) = (String::with_capacity(text.len()), 0);
+        let mut result = String::with_capacity(text.len());
+        let mut end = 0;
         for found in matches {
             let found = found?;
             let range = found.0.get(0).expect("group 0 is the match itself").range();
@@ -193,10 +195,8 @@ impl Pattern {
             .bytes()
             .take_while(u8::is_ascii_digit)
             .map(|digit| usize::from(digit - b'0'));
-        let (mut group, mut length) = (
-            digits.next().ok_or(Error::new("Illegal group reference"))?,
-            1,
-        );
+        let mut group = digits.next().ok_or(Error::new("Illegal group reference"))?;
+        let mut length = 1;
         if group > self.group_count() {
             return Err(Error::new(format!("No group {group}")));
         }

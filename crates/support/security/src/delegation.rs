@@ -30,7 +30,8 @@ mod tests {
     /// The second case of RFC 4231.
     #[test]
     fn the_hmac_is_that_of_sha_512() {
-        let (secret, id) = ("Jefe", "what do ya want for nothing?");
+        let secret = "Jefe";
+        let id = "what do ya want for nothing?";
         let found = hmac(secret, id);
         assert_eq!(found[..8], [0x16, 0x4b, 0x7a, 0x7b, 0xfc, 0xf8, 0x19, 0xe2]);
         assert!(password(secret, id).starts_with("Fkt6e/z4"));

@@ -41,7 +41,9 @@ impl Credentials {
                 .next()
                 .ok_or(malformed("it has fewer than three parts"))
         };
-        let (authorization_id, username, password) = (part()?, part()?, part()?);
+        let authorization_id = part()?;
+        let username = part()?;
+        let password = part()?;
         if parts.next().is_some() {
             return Err(malformed("it has more than three parts"));
         }

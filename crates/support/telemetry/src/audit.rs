@@ -236,10 +236,8 @@ fn report_left_out(event: Event, left_out: Option<budget::LeftOut>) {
     else {
         return;
     };
-    let (kind, counts) = (
-        event.name(),
-        [repeated, over_limit].map(|count| count.to_string()),
-    );
+    let kind = event.name();
+    let counts = [repeated, over_limit].map(|count| count.to_string());
     let sequence = outbox::publish(
         "left_out",
         &[
@@ -281,7 +279,9 @@ impl fmt::Display for Line<'_> {
             address,
             listener,
         } = self.actor;
-        let (event, principal, listener) = (self.event.name(), Quoted(principal), Quoted(listener));
+        let event = self.event.name();
+        let principal = Quoted(principal);
+        let listener = Quoted(listener);
         write!(
             f,
             "event={event} principal={principal} address={address} listener={listener}"

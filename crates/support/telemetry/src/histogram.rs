@@ -116,7 +116,8 @@ fn lower_end(bucket: usize) -> f64 {
     if bucket < 4 {
         return bucket as f64;
     }
-    let (power, quarter) = (bucket / 4 + 1, bucket % 4);
+    let power = bucket / 4 + 1;
+    let quarter = bucket % 4;
     (4 + quarter) as f64 * 2f64.powi(power as i32 - 2)
 }
 
@@ -175,7 +176,8 @@ mod tests {
 
     #[test]
     fn histograms_add_up_and_what_was_before_is_taken_off() {
-        let (one, other) = (Histogram::default(), Histogram::default());
+        let one = Histogram::default();
+        let other = Histogram::default();
         one.record(5);
         let mut before = Snapshot::default();
         before.add(&one);

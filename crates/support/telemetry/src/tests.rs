@@ -162,11 +162,9 @@ fn strange_label_values_and_numbers_come_back() {
 
 #[test]
 fn a_summary_has_the_quantiles_of_kafka() {
-    let (times, mut before, mut all) = (
-        Histogram::default(),
-        Snapshot::default(),
-        Snapshot::default(),
-    );
+    let times = Histogram::default();
+    let mut before = Snapshot::default();
+    let mut all = Snapshot::default();
     times.record_duration(Duration::from_secs(3600));
     before.add(&times);
     (1..=1000).for_each(|ms| times.record_duration(Duration::from_millis(ms)));

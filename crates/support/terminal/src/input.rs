@@ -198,7 +198,8 @@ mod tests {
     fn records(input: &[u8], delimiter: &[u8], at_a_time: usize) -> Vec<Vec<u8>> {
         let mut records = Vec::new();
         let splitter = Splitter::new(delimiter);
-        let (mut input, mut used) = (Input::new(Trickle(input, at_a_time)), 0);
+        let mut input = Input::new(Trickle(input, at_a_time));
+        let mut used = 0;
         loop {
             match input.records(used, delimiter).unwrap() {
                 Step::Records(chunk) => {

@@ -342,7 +342,8 @@ impl Parts {
             let location = target
                 .join(&location)
                 .map_or_else(|_| location.to_string(), String::from);
-            let (location, status) = (without_credentials(&location), response.status().as_u16());
+            let location = without_credentials(&location);
+            let status = response.status().as_u16();
             let reason = format!(
                 "redirects to {location} with the status {status}; configure the new address"
             );

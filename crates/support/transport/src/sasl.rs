@@ -292,7 +292,8 @@ async fn fetch_token(
     address: &Arc<str>,
 ) -> Result<Token, crate::Error> {
     provider.token().await.map_err(|error| {
-        let (address, reason) = (address.clone(), Chain(error.as_ref()).to_string());
+        let address = address.clone();
+        let reason = Chain(error.as_ref()).to_string();
         match error.downcast_ref::<oauth::Error>() {
             Some(error) if error.is_outage() => {
                 let source = std::io::Error::other(format!(

@@ -47,7 +47,8 @@ pub struct AuditWriter {
 impl AuditWriter {
     /// Starts on the current runtime. `server` is the name in the entries, which should be the same after a restart.
     pub fn start(server: String, destination: Box<dyn AuditDestination>) -> Self {
-        let (outbox, mut task) = (Outbox::open(), JoinSet::new());
+        let outbox = Outbox::open();
+        let mut task = JoinSet::new();
         task.spawn(run(server, outbox.clone(), destination));
         Self {
             outbox,
@@ -121,7 +122,8 @@ async fn write(destination: &mut dyn AuditDestination, batch: Bytes) {
 
 /// Returns a batch with the oldest entries, and their number.
 fn next_batch(server: &str, outbox: &Outbox) -> (Bytes, usize) {
-    let (mut builder, mut count) = (BatchBuilder::new(Compression::None), 0);
+    let mut builder = BatchBuilder::new(Compression::None);
+    let mut count = 0;
     for entry in outbox.oldest(MAX_BATCH_ENTRIES) {
         let mut object = json!({
             "time": entry.time_ms,

@@ -185,7 +185,8 @@ async fn run(listener: TcpListener, address: SocketAddr, port: Arc<Port>, stop: 
         .await
         .is_err()
     {
-        let (port, count) = (port.options.name, connections.len());
+        let port = port.options.name;
+        let count = connections.len();
         tracing::warn!(
             port,
             count,

@@ -8,7 +8,8 @@ const DENIED: i16 = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
 #[test]
 fn a_deleted_acl_ends_open_sessions_and_a_denial_outlives_a_restart() {
     let mut node = Secured::start(&[]);
-    let (mut admin, mut owner) = (log_in(node.users(), "admin"), log_in(node.users(), "owner"));
+    let mut admin = log_in(node.users(), "admin");
+    let mut owner = log_in(node.users(), "owner");
     admin.create("t", 1);
     admin.create("t2", 1);
     create_acls(
@@ -57,10 +58,8 @@ fn a_deleted_acl_ends_open_sessions_and_a_denial_outlives_a_restart() {
 #[test]
 fn requests_that_share_a_write_are_checked_one_by_one() {
     let node = Secured::start(&[]);
-    let (mut admin, mut producer) = (
-        log_in(node.users(), "admin"),
-        log_in(node.users(), "producer"),
-    );
+    let mut admin = log_in(node.users(), "admin");
+    let mut producer = log_in(node.users(), "producer");
     admin.create("open", 1);
     admin.create("secret", 1);
     create_acls(&mut admin, vec![acl("ALLOW producer WRITE TOPIC open")]);
@@ -81,10 +80,8 @@ fn requests_that_share_a_write_are_checked_one_by_one() {
 #[test]
 fn a_pattern_matches_only_topics_that_the_member_may_describe() {
     let node = Secured::start(&[("group.consumer.assignment.interval.ms", "0")]);
-    let (mut admin, mut consumer) = (
-        log_in(node.users(), "admin"),
-        log_in(node.users(), "consumer"),
-    );
+    let mut admin = log_in(node.users(), "admin");
+    let mut consumer = log_in(node.users(), "consumer");
     let open = admin.create("open", 1);
     admin.create("secret", 1);
     admin.find_coordinator("g");
@@ -123,10 +120,8 @@ fn a_pattern_matches_only_topics_that_the_member_may_describe() {
 #[test]
 fn a_streams_group_gets_its_topics_only_if_its_member_may_create_them() {
     let node = Secured::start(&[]);
-    let (mut admin, mut member) = (
-        log_in(node.users(), "admin"),
-        log_in(node.users(), "member"),
-    );
+    let mut admin = log_in(node.users(), "admin");
+    let mut member = log_in(node.users(), "member");
     admin.create("input", 1);
     admin.find_coordinator("g");
     create_acls(
@@ -178,10 +173,8 @@ fn a_streams_group_gets_its_topics_only_if_its_member_may_create_them() {
 #[test]
 fn a_token_is_seen_by_its_owner_in_each_version_and_removed_when_it_has_expired() {
     let node = Secured::start(&[("delegation.token.expiry.check.interval.ms", "20")]);
-    let (mut owner, mut other) = (
-        log_in(node.users(), "owner"),
-        log_in(node.users(), "nobody"),
-    );
+    let mut owner = log_in(node.users(), "owner");
+    let mut other = log_in(node.users(), "nobody");
     let all = DescribeDelegationTokenRequest { owners: None };
     for version in 1..=3 {
         let token = owner.ask(version, &CreateDelegationTokenRequest::default());

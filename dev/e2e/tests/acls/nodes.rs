@@ -42,7 +42,8 @@ fn a_forwarded_request_is_judged_for_its_client_and_only_a_node_can_forward() {
             .map(|data| decode_response::<CreateTopicsRequest>(data, 7).unwrap().1);
         ErrorCode(inner.map_or(response.error_code, |inner| inner.topics[0].error_code))
     };
-    let (a, b) = (b"\0\0\x05User\x02a\0\0", b"\0\0\x05User\x02b\0\0");
+    let a = b"\0\0\x05User\x02a\0\0";
+    let b = b"\0\0\x05User\x02b\0\0";
     assert_eq!(
         forward("owner", a, 7),
         ErrorCode::CLUSTER_AUTHORIZATION_FAILED
@@ -84,10 +85,8 @@ fn a_broker_forwards_for_its_clients_and_creates_internal_topics_in_its_own_name
         ("listener.name.tools.plain.sasl.jaas.config", login),
     ];
     let broker = TestBroker::with(&settings().chain(own).collect::<Vec<_>>());
-    let (mut admin, mut owner) = (
-        log_in(broker.address_of("USERS"), "admin"),
-        log_in(broker.address_of("USERS"), "owner"),
-    );
+    let mut admin = log_in(broker.address_of("USERS"), "admin");
+    let mut owner = log_in(broker.address_of("USERS"), "owner");
     assert_eq!(
         owner.latest(&create_topic("t")).topics[0].error_code,
         ErrorCode::TOPIC_AUTHORIZATION_FAILED.0

@@ -233,11 +233,9 @@ fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Op
 }
 
 fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()> {
-    let (version, group, member) = (
-        visit.version,
-        || text("open-group"),
-        || text("AAAAAAAAAAAAAAAAAAAAAg"),
-    );
+    let version = visit.version;
+    let group = || text("open-group");
+    let member = || text("AAAAAAAAAAAAAAAAAAAAAg");
     let groups_of = |kind: &str| {
         [
             format!("open-{kind}-of-open"),
@@ -384,8 +382,8 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             }
         ),
         ApiKey::ShareFetch | ApiKey::ShareAcknowledge => {
-            let (group_id, member_id) =
-                (Some(text("open-sharers-of-open")), Some(text(visit.user)));
+            let group_id = Some(text("open-sharers-of-open"));
+            let member_id = Some(text(visit.user));
             send!(visit, ShareFetchRequest { group_id: group_id.clone(), member_id: member_id.clone() }, topics, |item, topic| in &topics[..2] => {
                 item.topic_id = topic.id;
                 add(&mut item.partitions);
@@ -403,7 +401,8 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
 }
 
 fn offsets(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()> {
-    let (group, sharers) = (|| text("open-group"), || text("open-sharers-of-secret"));
+    let group = || text("open-group");
+    let sharers = || text("open-sharers-of-secret");
     match key {
         ApiKey::OffsetCommit => send!(visit, OffsetCommitRequest { group_id: group() }, topics, |item, topic| in topics => {
             item.topic_id = topic.id;
@@ -452,7 +451,8 @@ fn offsets(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
 }
 
 fn transactions(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()> {
-    let (id, group) = (|| text("open-id"), || text("open-group"));
+    let id = || text("open-id");
+    let group = || text("open-group");
     match key {
         ApiKey::InitProducerId => [None, Some(id())].into_iter().for_each(|id| {
             send!(visit, InitProducerIdRequest { transactional_id: id, transaction_timeout_ms: -1 });

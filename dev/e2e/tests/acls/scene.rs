@@ -118,7 +118,8 @@ fn until_done(what: &str, mut send: impl FnMut() -> i16) {
 
 /// A group of each newer kind that uses the topic.
 fn join_groups(admin: &mut Wire, topic: &str) {
-    let (member_id, topics) = (text("AAAAAAAAAAAAAAAAAAAAAQ"), Some(vec![text(topic)]));
+    let member_id = text("AAAAAAAAAAAAAAAAAAAAAQ");
+    let topics = Some(vec![text(topic)]);
     let mut consumer = ConsumerGroupHeartbeatRequest {
         group_id: text(&format!("open-consumers-of-{topic}")),
         member_id: member_id.clone(),

@@ -65,7 +65,8 @@ const CLOSED: &str = "closed";
 
 /// Returns what is compared of the lines up to the end of a structure. The order of lists does not count.
 fn outline<'a>(lines: &mut impl Iterator<Item = &'a str>) -> String {
-    let (mut fields, mut parts) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut parts = Vec::new();
     while let Some(line) = lines
         .next()
         .map(|line| line.trim().trim_end_matches(','))
@@ -199,7 +200,8 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
             let runs = versions
                 .chunk_by(|a, b| a + 1 == *b)
                 .map(|run| format!("{}-{}", run[0], run[run.len() - 1]));
-            let (versions, users) = (runs.collect::<Vec<_>>().join(","), users.join(","));
+            let versions = runs.collect::<Vec<_>>().join(",");
+            let users = users.join(",");
             let line = format!("{listener} {key:?} #{request} v{versions} {users}: {answer}");
             writeln!(text, "{}", line.trim_end()).unwrap();
         }

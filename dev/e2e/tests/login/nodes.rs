@@ -84,15 +84,14 @@ fn check_replication(nodes: &[TestBroker; 3]) {
 
 #[test]
 fn nodes_know_each_other_by_certificates() {
-    let (authority, folder) = (Authority::new("authority"), tempfile::tempdir().unwrap());
+    let authority = Authority::new("authority");
+    let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, content: String| {
         fs::write(folder.path().join(name), content).unwrap();
         folder.path().join(name).display().to_string()
     };
-    let (keys, trusted) = (
-        write("node.pem", authority.issue("node", |_| ())),
-        write("ca.pem", authority.pem()),
-    );
+    let keys = write("node.pem", authority.issue("node", |_| ()));
+    let trusted = write("ca.pem", authority.pem());
     let settings = [
         ("ssl.keystore.location", &*keys),
         ("ssl.truststore.location", &*trusted),
@@ -120,11 +119,10 @@ fn nodes_know_each_other_by_certificates() {
 
 #[test]
 fn controllers_use_scram_before_there_is_a_user() {
-    let (authority, module) = (
-        Authority::new("authority"),
-        "org.apache.kafka.common.security.scram.ScramLoginModule",
-    );
-    let (pem, trusted) = (authority.issue("node", |_| ()), authority.pem());
+    let authority = Authority::new("authority");
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    let pem = authority.issue("node", |_| ());
+    let trusted = authority.pem();
     let login = format!("{module} required username=\"node\" password=\"secret-n\";");
     let nodes = start_cluster(
         "SASL_SSL",
@@ -152,7 +150,8 @@ fn controllers_use_scram_before_there_is_a_user() {
 #[test]
 fn nodes_get_their_tokens_from_the_provider() {
     let url = oauthbearer::identity_provider(Arc::new(AtomicU8::new(1)));
-    let (keys, tokens) = (format!("{url}/keys?v=1"), format!("{url}/token"));
+    let keys = format!("{url}/keys?v=1");
+    let tokens = format!("{url}/token");
     let own = [
         ("sasl.oauthbearer.jwks.endpoint.url", &*keys),
         ("sasl.oauthbearer.token.endpoint.url", &*tokens),

@@ -203,7 +203,8 @@ fn groups_count_only_if_their_claim_is_named_and_change_with_each_token() {
         )],
     ] {
         let broker = try_start("SASL_PLAINTEXT", &[&SETTINGS[..], &always, own].concat()).unwrap();
-        let (mut wire, has_groups) = (connect(&broker), !own.is_empty());
+        let mut wire = connect(&broker);
+        let has_groups = !own.is_empty();
         for (group, expected) in [("root", has_groups), ("guests", false)] {
             let client =
                 Client::oauthbearer(&token_with("groups", json!([group])), &Default::default());

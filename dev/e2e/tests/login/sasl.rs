@@ -55,7 +55,8 @@ fn a_wrong_password_and_an_unknown_user_get_the_same_late_response() {
     {
         let [wrong, unknown] =
             [("ann", "secret-b"), ("eve", "secret-a")].map(|(name, password)| {
-                let (mut wire, begun) = (connect(&broker), Instant::now());
+                let mut wire = connect(&broker);
+                let begun = Instant::now();
                 let message = attempt(&mut wire, name, password).unwrap_err();
                 assert!(begun.elapsed() >= Duration::from_millis(50));
                 wire.expect_closed();
@@ -139,7 +140,9 @@ fn no_api_is_served_before_the_authentication() {
 fn size_and_time_are_limited_until_the_authentication() {
     let broker = start(&[("mainstem.authentication.timeout.ms", "1500")]);
     broker.connect().create("t", 1);
-    let (mut known, mut slow, mut large) = (connect(&broker), connect(&broker), connect(&broker));
+    let mut known = connect(&broker);
+    let mut slow = connect(&broker);
+    let mut large = connect(&broker);
     plain(&mut known, "ann", "secret-a").unwrap();
     large.send_bytes(&(512_i32 * 1024 + 1).to_be_bytes());
     slow.ask(

@@ -22,7 +22,8 @@ struct Secured {
 
 impl Secured {
     fn start(settings: &[(&str, &str)]) -> Self {
-        let (authority, folder) = (Authority::new("authority"), tempfile::tempdir().unwrap());
+        let authority = Authority::new("authority");
+        let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("broker.pem");
         fs::write(&path, authority.issue("broker", |_| ())).unwrap();
         // As a properties file gives it, if its lines end in backslashes.
@@ -46,10 +47,8 @@ impl Secured {
 
     /// Replaces a file at once, as Kubernetes does.
     fn write(&self, name: &str, content: &str) -> PathBuf {
-        let (draft, path) = (
-            self.folder.path().join("draft"),
-            self.folder.path().join(name),
-        );
+        let draft = self.folder.path().join("draft");
+        let path = self.folder.path().join(name);
         fs::write(&draft, content).unwrap();
         fs::rename(draft, &path).unwrap();
         path
@@ -285,7 +284,8 @@ fn a_changed_file_is_used_and_a_broken_one_is_not() {
 #[test]
 fn a_key_store_is_tried_before_its_setting_changes() {
     let mut secured = Secured::start(&[]);
-    let (authority, mut wire) = (&secured.authority, secured.broker.connect());
+    let authority = &secured.authority;
+    let mut wire = secured.broker.connect();
     let mut set = |content: &str| {
         let path = secured.write("next.pem", content);
         alter(

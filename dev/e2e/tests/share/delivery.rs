@@ -316,7 +316,8 @@ fn a_group_that_reads_committed_gets_no_aborted_and_no_open_transaction() {
         let producer = eventually("the producer has an epoch", || {
             Some(wire.latest(&init)).filter(|found| found.error_code == 0)
         });
-        let (producer_id, producer_epoch) = (producer.producer_id, producer.producer_epoch);
+        let producer_id = producer.producer_id;
+        let producer_epoch = producer.producer_epoch;
         let builder = BatchBuilder::new(Compression::None).producer(
             ProducerId(producer_id),
             ProducerEpoch(producer_epoch),

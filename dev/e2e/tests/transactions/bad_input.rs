@@ -36,7 +36,8 @@ fn gaps_in_sequences_are_refused_and_repetitions_are_stored_once() {
             );
             assert_eq!(producer.add(wire, "t"), ErrorCode::NONE);
         }
-        let (gap, none) = (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode::NONE);
+        let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+        let none = ErrorCode::NONE;
         for (sequence, code) in [(5, gap), (0, none), (0, none), (2, gap), (1, none)] {
             let request = producer.request("t", sequence, &sequence.to_string());
             assert_eq!(
@@ -55,7 +56,8 @@ fn unknown_producers_and_partitions_are_refused() {
     let (_broker, mut wire) = start(&[("transaction.max.timeout.ms", "600000")]);
     let wire = &mut wire;
     let mut producer = Producer::start(wire, "p", V2);
-    let (mut invented, mut nameless) = (producer.clone(), producer.clone());
+    let mut invented = producer.clone();
+    let mut nameless = producer.clone();
     invented.id += 1000;
     nameless.transactional_id = "nobody".to_owned();
     for mut stranger in [invented, nameless] {

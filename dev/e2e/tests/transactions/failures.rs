@@ -59,7 +59,8 @@ fn three_nodes(replicas_of_t: &[i32]) -> BTreeMap<i32, Node> {
 fn a_prepared_transaction_is_ended_by_the_next_coordinator() {
     for (versions, end) in [(V1, ABORT), (V2, COMMIT)] {
         let mut nodes = three_nodes(&[3]);
-        let (coordinator, leader) = (&mut nodes[&2].connect(), &mut nodes[&3].connect());
+        let coordinator = &mut nodes[&2].connect();
+        let leader = &mut nodes[&3].connect();
         let mut producer = Producer::start(coordinator, "p", versions);
         if versions == V1 {
             assert_eq!(
@@ -121,7 +122,8 @@ fn many_producers_share_the_connections_between_brokers_and_follow_a_new_leader(
     let mut producers: Vec<_> = (0..PRODUCERS).map(start).collect();
     thread::scope(|scope| {
         for producer in &mut producers {
-            let (mut coordinator, mut leader) = (nodes[&2].connect(), nodes[&3].connect());
+            let mut coordinator = nodes[&2].connect();
+            let mut leader = nodes[&3].connect();
             scope.spawn(move || {
                 for (value, end) in [("kept", COMMIT), ("lost", ABORT), ("kept", COMMIT)] {
                     producer.write(&mut leader, "t", value);
@@ -132,7 +134,8 @@ fn many_producers_share_the_connections_between_brokers_and_follow_a_new_leader(
         }
     });
     nodes.remove(&3);
-    let (coordinator, leader) = (&mut nodes[&2].connect(), &mut nodes[&1].connect());
+    let coordinator = &mut nodes[&2].connect();
+    let leader = &mut nodes[&1].connect();
     for producer in &mut producers {
         producer.write(leader, "t", "kept");
         producer.finish(coordinator, COMMIT);

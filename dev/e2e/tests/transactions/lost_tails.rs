@@ -33,7 +33,8 @@ fn complete(scene: &Scene, producer: &mut Producer, end: bool) {
 fn a_lost_marker_is_written_again_whatever_the_producer_does_next() {
     for loss in LOSSES.into_iter().chain([Loss::CutAfterKill]) {
         let mut scene = Scene::new(loss, &[]);
-        let (mut cases, mut expected) = (Vec::new(), Vec::new());
+        let mut cases = Vec::new();
+        let mut expected = Vec::new();
         for (versions, end) in [(V1, ABORT), (V1, COMMIT), (V2, ABORT), (V2, COMMIT)] {
             for next in ["rests", "goes on", "starts again"] {
                 let name = format!("{} {end} {next}", versions.produce);

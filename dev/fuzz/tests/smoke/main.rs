@@ -79,7 +79,8 @@ fn passes(target: &Target, seed: u64, time: Duration) -> bool {
         return false;
     }
     let mut mutator = Mutator::new(seed, &seeds, MAX_INPUT);
-    let (start, mut runs) = (Instant::now(), 0_u64);
+    let start = Instant::now();
+    let mut runs = 0_u64;
     while start.elapsed() < time {
         if !survives(target, &mutator.next_input()) {
             return false;

@@ -131,7 +131,11 @@ fn microseconds(broker: &Broker) -> Result<f64> {
 
 /// CreateAcls v1. One prefix allows the topic, and the other names sort on both sides of it.
 fn create_acls(broker: &Broker, principal: fn(i32) -> String) -> Result<()> {
-    let (topic, literal, prefixed, all, allow) = (2, 3, 4, 2, 3);
+    let topic = 2;
+    let literal = 3;
+    let prefixed = 4;
+    let all = 2;
+    let allow = 3;
     let mut body = ACLS.to_be_bytes().to_vec();
     for number in 0..ACLS {
         let name = match number {
@@ -154,7 +158,10 @@ fn group(number: i32) -> String {
 }
 
 fn join_groups(broker: &Broker) -> Result<()> {
-    let (user, literal, read, allow) = (7, 3, 3, 3);
+    let user = 7;
+    let literal = 3;
+    let read = 3;
+    let allow = 3;
     let mut body = GROUPS.to_be_bytes().to_vec();
     for number in 0..GROUPS {
         body.extend(
@@ -186,7 +193,8 @@ fn send_acls(broker: &Broker, count: i32, body: &[u8]) -> Result<()> {
 fn fetch() -> Vec<u8> {
     let [consumer, max_wait_ms, min_bytes, max_bytes, one, partition] =
         [-1, 0, 1, 1, 1, 0].map(i32::to_be_bytes);
-    let (uncommitted, offset) = ([0], 0_i64.to_be_bytes());
+    let uncommitted = [0];
+    let offset = 0_i64.to_be_bytes();
     [
         &consumer[..],
         &max_wait_ms,

@@ -13,10 +13,8 @@ use anyhow::Result;
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let tools = provision::provision(&[Need::PostgresClients, Need::DuckDb])?;
-    let (clients, duckdb) = (
-        postgres_clients::packages(&tools).join("python"),
-        sql_peers::duckdb(&tools),
-    );
+    let clients = postgres_clients::packages(&tools).join("python");
+    let duckdb = sql_peers::duckdb(&tools);
     broker::build()?;
     let mut python = postgres_clients::python(&tools);
     python

@@ -35,7 +35,8 @@ pub(super) struct Options {
 
 impl Options {
     pub(super) fn parse(arguments: &[String]) -> Result<Self> {
-        let (mut options, mut words) = (Self::default(), arguments.iter());
+        let mut options = Self::default();
+        let mut words = arguments.iter();
         while let Some(word) = words.next() {
             let mut value = || {
                 words
@@ -78,7 +79,8 @@ pub(super) fn run(options: &Options) -> Result<()> {
         machine()
     );
     broker::build()?;
-    let (run, begun) = (Run::open(options)?, Instant::now());
+    let run = Run::open(options)?;
+    let begun = Instant::now();
     let is_wanted = |group: &&Group| match &options.only[..] {
         [] => !run.is_complete(group),
         names => names.iter().any(|name| name == group.name),
@@ -163,15 +165,14 @@ impl Run {
     fn measure(&self, group: &Group, timeout_seconds: Option<u64>) -> Result<()> {
         // The previous group's writes would slow this one down.
         rustix::fs::sync();
-        let (partial, log_path) = (self.file(group, "partial"), self.file(group, "log"));
-        let (log, size) = (
-            File::create(&log_path)?,
-            if self.is_smoke {
-                group.smoke_size
-            } else {
-                group.size
-            },
-        );
+        let partial = self.file(group, "partial");
+        let log_path = self.file(group, "log");
+        let log = File::create(&log_path)?;
+        let size = if self.is_smoke {
+            group.smoke_size
+        } else {
+            group.size
+        };
         // `timeout` also ends the servers that the group has started. To it, 0 means no limit.
         let mut command = Command::new("setpriv");
         command.args([

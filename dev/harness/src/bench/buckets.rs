@@ -17,7 +17,9 @@ const GROUPS: [&str; 7] = [
 ];
 
 pub(super) fn run(arguments: &[String]) -> Result<()> {
-    let (mut mib, mut runs, mut groups) = (1024_u32, 3_u32, GROUPS.to_vec());
+    let mut mib = 1024_u32;
+    let mut runs = 3_u32;
+    let mut groups = GROUPS.to_vec();
     for option in arguments.chunks(2) {
         match (option[0].as_str(), option.get(1)) {
             ("--mib", Some(value)) => mib = value.parse()?,

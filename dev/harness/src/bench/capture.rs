@@ -46,7 +46,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         FAST_FILE_DELETION,
     ];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
-    let (database, mut board) = (Postgres::start(&folder)?, Scoreboard::default());
+    let database = Postgres::start(&folder)?;
+    let mut board = Scoreboard::default();
     let plugins = libraries(&tools)
         .parent()
         .context("the libraries have a folder")?

@@ -164,7 +164,8 @@ impl Scoreboard {
             thread::available_parallelism().map_or(0, usize::from),
         );
         for line in &self.0 {
-            let (ours, theirs) = (median(&line.ours), median(&line.theirs));
+            let ours = median(&line.ours);
+            let theirs = median(&line.theirs);
             let shown = |value: f64| {
                 if value.is_nan() {
                     "-".to_owned()

@@ -143,7 +143,8 @@ fn idle(tools: &Tools, broker: &Broker, board: &mut Scoreboard) -> Result<()> {
     members.until("stable groups", RUN_TIMEOUT, |said| {
         said.lines().any(|line| line == "stable")
     })?;
-    let (before, started) = (processor_seconds(broker.pid())?, Instant::now());
+    let before = processor_seconds(broker.pid())?;
+    let started = Instant::now();
     thread::sleep(IDLE_TIME);
     let used = processor_seconds(broker.pid())? - before;
     ensure!(

@@ -151,11 +151,9 @@ impl Bench {
         )
         .into();
         config["value.converter"] = "org.apache.kafka.connect.json.JsonConverter".into();
-        let (name, started, before) = (
-            format!("{what}-{round}"),
-            Instant::now(),
-            processor_seconds(self.worker.pid())?,
-        );
+        let name = format!("{what}-{round}");
+        let started = Instant::now();
+        let before = processor_seconds(self.worker.pid())?;
         self.worker.put(&name, &config.to_string())?;
         process::until("end of the flow", RUN_TIMEOUT, || {
             thread::sleep(Duration::from_millis(100));

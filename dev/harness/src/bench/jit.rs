@@ -14,7 +14,8 @@ pub(super) fn share_during<T>(pids: &[u32], work: impl FnOnce() -> Result<T>) ->
             .map(|pid| processor_seconds(*pid))
             .sum::<Result<f64>>()
     };
-    let (used_before, before) = (used()?, compilers(pids)?);
+    let used_before = used()?;
+    let before = compilers(pids)?;
     let outcome = work()?;
     let since = |(thread, seconds): (PathBuf, f64)| seconds - before.get(&thread).unwrap_or(&0.0);
     let compiling: f64 = compilers(pids)?.into_iter().map(since).sum();

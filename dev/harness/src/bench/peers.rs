@@ -141,7 +141,8 @@ impl Cost {
 
 impl Server {
     fn of(broker: &Broker) -> Self {
-        let (addresses, pids) = (vec![broker.address.clone()], vec![broker.pid()]);
+        let addresses = vec![broker.address.clone()];
+        let pids = vec![broker.pid()];
         Self {
             kind: broker.kind,
             addresses,
@@ -157,7 +158,8 @@ impl Server {
                 .map(|pid| processor_seconds(*pid))
                 .sum::<Result<f64>>()
         };
-        let (before, begun) = (used()?, Instant::now());
+        let before = used()?;
+        let begun = Instant::now();
         let outcome = work()?;
         Ok((
             outcome,

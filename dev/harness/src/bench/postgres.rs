@@ -35,10 +35,8 @@ impl Postgres {
                 .current_dir("/");
             command
         };
-        let ([port], data) = (
-            broker::free_ports()?,
-            std::env::temp_dir().join(format!("mainstem-bench-{}", std::process::id())),
-        );
+        let [port] = broker::free_ports()?;
+        let data = std::env::temp_dir().join(format!("mainstem-bench-{}", std::process::id()));
         process::capture(
             command("initdb")
                 .args(["--no-sync", "--auth=trust", "-D"])

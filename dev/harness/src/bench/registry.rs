@@ -55,10 +55,8 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let tools = provision::provision(&[])?;
     broker::build()?;
-    let (folder, logs) = (
-        tools.run_folder("bench-registry"),
-        tools.logs("bench-registry")?,
-    );
+    let folder = tools.run_folder("bench-registry");
+    let logs = tools.logs("bench-registry")?;
     let broker = Broker::start(&tools, Kind::Mainstem, &folder, &[])?;
     fill(&broker, options.schemas)?;
     let began = Instant::now();
@@ -74,10 +72,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let (dev, addresses) = registry::start_dev(&logs.join("dev.log"))?;
     // The roles look for their topics in the background.
     thread::sleep(Duration::from_secs(1));
-    let (before, mut connection) = (
-        memory(&dev, "RssAnon:")?,
-        Connection::open(port_of(addresses["registry"].as_str().unwrap_or_default())?)?,
-    );
+    let before = memory(&dev, "RssAnon:")?;
+    let mut connection =
+        Connection::open(port_of(addresses["registry"].as_str().unwrap_or_default())?)?;
     ensure!(
         connection.request("GET", "/subjects", "")? == "[]",
         "the registry of dev is not empty"
@@ -102,12 +99,11 @@ fn port_of(url: &str) -> Result<u16> {
 /// Writes Avro records of about 650 bytes to the topic.
 fn fill(broker: &Broker, schemas: u64) -> Result<()> {
     let field = |number| json!({ "name": format!("field_{number}"), "type": ["null", "string"], "default": null });
-    let (fields, mut lines) = (Vec::from_iter((0..10).map(field)), String::new());
+    let fields = Vec::from_iter((0..10).map(field));
+    let mut lines = String::new();
     for id in 1..=schemas {
-        let (subject, version) = (
-            format!("topic-{}-value", (id - 1) / VERSIONS),
-            (id - 1) % VERSIONS + 1,
-        );
+        let subject = format!("topic-{}-value", (id - 1) / VERSIONS);
+        let version = (id - 1) % VERSIONS + 1;
         let schema = json!({ "type": "record", "name": format!("Record{id}"), "fields": fields })
             .to_string();
         let key =
@@ -149,7 +145,8 @@ fn has_schema(connection: &mut Connection, id: u64) -> Result<bool> {
 fn look_up(port: u16, options: &Options) -> Result<u64> {
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let client = |mut state: u64| {
-        let (mut connection, mut count) = (Connection::open(port)?, 0);
+        let mut connection = Connection::open(port)?;
+        let mut count = 0;
         while Instant::now() < end {
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)

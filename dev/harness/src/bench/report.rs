@@ -156,7 +156,8 @@ pub(super) fn whole_number(number: u64) -> String {
 
 /// One bar for each row that has a peer.
 fn chart(parts: &[Results]) -> String {
-    let (mut shapes, mut y) = (String::new(), LINE);
+    let mut shapes = String::new();
+    let mut y = LINE;
     for part in parts
         .iter()
         .filter(|part| part.rows.iter().any(|row| row.advantage().is_some()))
@@ -177,10 +178,8 @@ fn chart(parts: &[Results]) -> String {
     }
     let height = y + LINE;
     let tick = |ratio: f64| {
-        let (x, colour) = (
-            position(ratio),
-            if ratio == 1.0 { "#57606a" } else { "#d8dee4" },
-        );
+        let x = position(ratio);
+        let colour = if ratio == 1.0 { "#57606a" } else { "#d8dee4" };
         format!(
             "<path d='M{x} 30V{height}' stroke='{colour}'/><text x='{x}' y='{LINE}' text-anchor='middle'>{ratio}×</text>\n"
         )
@@ -193,14 +192,12 @@ fn chart(parts: &[Results]) -> String {
 }
 
 fn bar(measured: &Measured, advantage: f64, y: f64) -> String {
-    let (end, colour) = (
-        position(advantage),
-        if advantage < 1.0 {
-            "#cf5c00"
-        } else {
-            "#0969da"
-        },
-    );
+    let end = position(advantage);
+    let colour = if advantage < 1.0 {
+        "#cf5c00"
+    } else {
+        "#0969da"
+    };
     format!(
         "<text x='{LABELS_END}' y='{y}' text-anchor='end'>{}</text>\
          <rect x='{}' y='{}' width='{}' height='14' fill='{colour}'/><text x='{}' y='{y}'>{}</text>\n",

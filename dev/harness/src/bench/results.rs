@@ -73,7 +73,8 @@ impl Measured {
 
     /// How many times better Mainstem is than the peer. Below 1 it is worse.
     pub(super) fn advantage(&self) -> Option<f64> {
-        let (ours, peer) = (self.median(Side::Mainstem)?, self.median(Side::Peer)?);
+        let ours = self.median(Side::Mainstem)?;
+        let peer = self.median(Side::Peer)?;
         Some(if self.row.is_rate {
             ours / peer
         } else {
@@ -213,7 +214,8 @@ impl Results {
                     .filter_map(Value::as_f64)
                     .collect()
             };
-            let (name, unit) = (text(object, "name")?, text(object, "unit")?);
+            let name = text(object, "name")?;
+            let unit = text(object, "unit")?;
             let row = Row {
                 name,
                 unit,
@@ -263,7 +265,8 @@ mod tests {
 
     #[test]
     fn the_advantage_is_above_one_where_mainstem_is_better() {
-        let (rate, cost) = (Row::rate("produce", "MB/s"), Row::cost("produce", "ms"));
+        let rate = Row::rate("produce", "MB/s");
+        let cost = Row::cost("produce", "ms");
         let mut results = Results::default();
         for (side, value) in [
             (Side::Mainstem, 9.0),

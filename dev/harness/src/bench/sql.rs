@@ -248,13 +248,15 @@ fn await_key(port: u16, key: u64, pause: Duration) -> Result<()> {
 fn pull(port: u16, options: &Options) -> Result<Vec<Duration>> {
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let client = |number: u64| {
-        let (mut connection, mut latencies) = (Connection::open(port)?, Vec::new());
+        let mut connection = Connection::open(port)?;
+        let mut latencies = Vec::new();
         let mut state = number;
         while Instant::now() < end {
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1_442_695_040_888_963_407);
-            let (key, began) = ((state >> 24) % options.keys, Instant::now());
+            let key = (state >> 24) % options.keys;
+            let began = Instant::now();
             ensure!(
                 has_row(&mut connection, key)?,
                 "the row of key {key} is missing"

@@ -136,13 +136,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let settings = [super::FAST_FILE_DELETION];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
-    let (peer, limit) = (format!("Flink {FLINK}"), format!("DuckDB {DUCKDB}"));
+    let peer = format!("Flink {FLINK}");
+    let limit = format!("DuckDB {DUCKDB}");
     let mut results = Results::new(Part {
         name: "sql",
         peer: &peer,
         limit: &limit,
     });
-    let (commit_ms, format) = (options.commit_ms, options.format);
+    let commit_ms = options.commit_ms;
+    let format = options.format;
     let start_registry =
         || registry::start_server(&broker.address, &[], &folder.join("registry.log"));
     let registry = (format != Format::Json).then(start_registry).transpose()?;
@@ -208,10 +210,8 @@ impl Bench {
         let input = self.load("all", options.events)?;
         let mut starts = [0.0; QUERIES.len()];
         if options.sides.contains(&Side::Peer) {
-            let (warm, few) = (
-                self.load("warm", options.events.min(WARM_UP))?,
-                self.load("few", FEW)?,
-            );
+            let warm = self.load("warm", options.events.min(WARM_UP))?;
+            let few = self.load("few", FEW)?;
             self.start_flink()?;
             for &query in queries {
                 self.flink(query, &warm)?;
@@ -282,7 +282,8 @@ impl Bench {
     fn load(&self, name: &'static str, events: u64) -> Result<Input> {
         let start_ms =
             (SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / 60 - 600) * 60_000;
-        let (mut bids, mut auctions) = (Vec::new(), Vec::new());
+        let mut bids = Vec::new();
+        let mut auctions = Vec::new();
         let expected = workload::generate(events, start_ms, &mut bids, &mut auctions)?;
         let tables = [
             ("bids", "auction", BID_COLUMNS, bids),
@@ -293,10 +294,8 @@ impl Bench {
             let path = self.file(&topic);
             fs::write(&path, &lines)?;
             self.cli(&["topic", "create", &topic, "--partitions", "4"])?;
-            let (mut produce, schema_path) = (
-                vec!["produce", &topic, "-K", " ", "--lines", &path],
-                self.file("schema"),
-            );
+            let mut produce = vec!["produce", &topic, "-K", " ", "--lines", &path];
+            let schema_path = self.file("schema");
             if let Some(schema) = self.format.schema(&format!("{key} STRING, {columns}")) {
                 fs::write(&schema_path, schema)?;
                 produce.extend(["--schema", &schema_path]);
@@ -389,12 +388,11 @@ impl Bench {
 
     /// Returns the processor seconds, as do the next two.
     fn mainstem(&mut self, index: usize, input: &Input) -> Result<f64> {
-        let (query, output) = (&QUERIES[index], self.new_output());
+        let query = &QUERIES[index];
+        let output = self.new_output();
         let (mut server, port) = self.server(&output, input.name)?;
-        let (kind, before) = (
-            if query.is_table { "TABLE" } else { "STREAM" },
-            processor_seconds(server.pid())?,
-        );
+        let kind = if query.is_table { "TABLE" } else { "STREAM" };
+        let before = processor_seconds(server.pid())?;
         let create = format!(
             "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
             input.text_of(query.mainstem)
@@ -403,7 +401,9 @@ impl Bench {
             .commit_ms
             .map(|interval| format!("SET 'commit.interval.ms' = '{interval}'; "));
         execute(port, &(set.unwrap_or_default() + &create))?;
-        let (began, mut last, mut found) = (Instant::now(), before, Digest::default());
+        let began = Instant::now();
+        let mut last = before;
+        let mut found = Digest::default();
         while found != input.expected[index] {
             ensure!(
                 began.elapsed() < RUN_TIMEOUT / 3,
@@ -425,7 +425,8 @@ impl Bench {
     }
 
     fn start_flink(&mut self) -> Result<()> {
-        let ([port], temporary) = (broker::free_ports()?, self.file("flink"));
+        let [port] = broker::free_ports()?;
+        let temporary = self.file("flink");
         fs::create_dir_all(&temporary)?;
         let mut command = process::command("java");
         command.args([
@@ -450,7 +451,9 @@ impl Bench {
     }
 
     fn flink(&mut self, index: usize, input: &Input) -> Result<f64> {
-        let (query, output, name) = (&QUERIES[index], self.new_output(), input.name);
+        let query = &QUERIES[index];
+        let output = self.new_output();
+        let name = input.name;
         self.cli(&["topic", "create", &output, "--partitions", "4"])?;
         let kafka = format!(
             "'properties.bootstrap.servers' = '{}', 'value.format' = 'json'",
@@ -458,7 +461,8 @@ impl Bench {
         );
         let time = "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' SECOND";
         let source = format!("{kafka}, 'scan.bounded.mode' = 'latest-offset'");
-        let (columns, select) = (query.flink.0, input.text_of(query.flink.1));
+        let columns = query.flink.0;
+        let select = input.text_of(query.flink.1);
         let connector = if columns.contains("PRIMARY KEY") {
             "'upsert-kafka', 'key.format' = 'json'"
         } else {
@@ -475,7 +479,8 @@ impl Bench {
              INSERT INTO sink {select}\n"
         );
         let (flink, port) = self.flink.as_ref().context("Flink does not run")?;
-        let (before, mut response) = (processor_seconds(flink.pid())?, String::new());
+        let before = processor_seconds(flink.pid())?;
+        let mut response = String::new();
         let mut connection = TcpStream::connect(("127.0.0.1", *port))?;
         connection.set_read_timeout(Some(RUN_TIMEOUT))?;
         connection.write_all(statements.as_bytes())?;
@@ -504,11 +509,10 @@ impl Bench {
                 "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = {{{columns}}}))"
             )
         };
-        let (bids, auctions) = (
-            table("bids", "auction", BID_COLUMNS),
-            table("auctions", "id", AUCTION_COLUMNS),
-        );
-        let (query, output) = (&QUERIES[index], self.file("duckdb.json"));
+        let bids = table("bids", "auction", BID_COLUMNS);
+        let auctions = table("auctions", "id", AUCTION_COLUMNS);
+        let query = &QUERIES[index];
+        let output = self.file("duckdb.json");
         let mut command = process::command("python3");
         command.arg(workspace::root().join("interop/sql/duckdb_query.py"));
         command.args([
@@ -596,7 +600,8 @@ impl Bench {
 }
 
 fn check(who: &str, index: usize, input: &Input, found: Digest) -> Result<()> {
-    let (name, expected) = (QUERIES[index].name, input.expected[index]);
+    let name = QUERIES[index].name;
+    let expected = input.expected[index];
     ensure!(
         found == expected,
         "{name}: {who} has {found:?} instead of {expected:?}"

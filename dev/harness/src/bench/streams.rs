@@ -101,7 +101,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         {
             continue;
         }
-        let (mut rates, mut memory) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
+        let mut rates = [Vec::new(), Vec::new()];
+        let mut memory = [Vec::new(), Vec::new()];
         for side in (0..options.runs).flat_map(turns) {
             let folder = state_folder(&tools)?;
             let folder = folder.display().to_string();
@@ -132,7 +133,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             rates[side as usize].push(rate);
             memory[side as usize].push(metrics[1] / 1024.0);
         }
-        let ([ours, theirs], memory) = (rates.map(|of| median(&of)), memory.map(|of| median(&of)));
+        let [ours, theirs] = rates.map(|of| median(&of));
+        let memory = memory.map(|of| median(&of));
         page += &format!(
             "| {what} | {ours:.0} | {theirs:.0} | {:.1} | {:.0} | {:.0} |\n",
             ours / theirs,

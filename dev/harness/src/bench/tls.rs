@@ -20,10 +20,8 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let folder = tools.run_folder("bench-tls");
     let credentials = Credentials::new(&folder.join("credentials"))?;
     let issuer = format!("ssl.ca.location={}", credentials.path("ca.pem"));
-    let (count, size) = (
-        (options.gib * (1 << 30) / RECORD).to_string(),
-        RECORD.to_string(),
-    );
+    let count = (options.gib * (1 << 30) / RECORD).to_string();
+    let size = RECORD.to_string();
     let mut board = Scoreboard::default();
     for &kind in &options.kinds {
         let [port] = broker::free_ports()?;

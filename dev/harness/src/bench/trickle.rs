@@ -39,7 +39,8 @@ const CITIES: [(&str, &str); 4] = [
 ];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    let (mut seconds, mut batch) = (60_u32, 10_u32);
+    let mut seconds = 60_u32;
+    let mut batch = 10_u32;
     for pair in arguments.chunks(2) {
         let option = match pair[0].as_str() {
             "--seconds" => &mut seconds,
@@ -149,7 +150,9 @@ fn measure(
     // The queries start meanwhile.
     shop.send(batch)?;
     shop.await_totals()?;
-    let (before, began, mut minutes) = (usage()?, Instant::now(), 0);
+    let before = usage()?;
+    let began = Instant::now();
+    let mut minutes = 0;
     for sent in (0..seconds * ORDERS_PER_SECOND).step_by(batch as usize) {
         shop.send(batch)?;
         let next = Duration::from_secs(1) * (sent + batch) / ORDERS_PER_SECOND;
@@ -162,7 +165,8 @@ fn measure(
             );
         }
     }
-    let (after, elapsed) = (usage()?, began.elapsed().as_secs_f64());
+    let after = usage()?;
+    let elapsed = began.elapsed().as_secs_f64();
     let delays = shop.await_totals()?;
 
     let mut results = Results::new(Part {
@@ -225,8 +229,9 @@ impl Shop {
         let mut lines = Vec::new();
         for _ in 0..count {
             self.sent += 1;
-            let (id, price, (city, country)) =
-                (self.sent, self.sent % 47, CITIES[self.sent % CITIES.len()]);
+            let id = self.sent;
+            let price = self.sent % 47;
+            let (city, country) = CITIES[self.sent % CITIES.len()];
             writeln!(
                 lines,
                 r#"{{"id":{id},"item":"tea","city":"{city}","price":{price}}}"#
@@ -254,10 +259,8 @@ impl Shop {
                 .context("the totals lack orders")?;
             let wrong = || format!("a wrong total: {line}");
             let (key, value) = line.split_once(' ').with_context(wrong)?;
-            let (country, row) = (
-                self.countries.get_mut(key).with_context(wrong)?,
-                value.parse::<Value>()?,
-            );
+            let country = self.countries.get_mut(key).with_context(wrong)?;
+            let row = value.parse::<Value>()?;
             let counted = row["ORDERS"].as_u64().with_context(wrong)? as usize;
             let orders = country
                 .orders
@@ -309,7 +312,8 @@ struct DeviceWrites {
 impl DeviceWrites {
     fn read(folder: &Path) -> Option<Self> {
         let device = fs::metadata(folder).ok()?.dev();
-        let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+        let major = rustix::fs::major(device);
+        let minor = rustix::fs::minor(device);
         let device = format!("/sys/dev/block/{major}:{minor}");
         // Flushes are counted only for a whole disk.
         let file = if Path::new(&device).join("partition").exists() {

@@ -129,7 +129,9 @@ impl Cluster {
                 .as_ref()
                 .unwrap_or(&programs.mainstem)
                 .clone();
-            let (host, is_isolated, is_frozen) = (Host(id), false, false);
+            let host = Host(id);
+            let is_isolated = false;
+            let is_frozen = false;
             let node = Node {
                 id,
                 host,
@@ -203,7 +205,8 @@ impl Cluster {
     /// Starts the controllers and the first broker, lets a client look for its group there, and starts the others.
     fn start_with_late_brokers(&mut self) -> Result<()> {
         let is_early = |id| id == BROKERS[0] || self.layout.controllers().contains(&id);
-        let (programs, folder) = (&self.programs, &self.folder);
+        let programs = &self.programs;
+        let folder = &self.folder;
         for node in self.nodes.iter_mut().filter(|node| is_early(node.id)) {
             node.start(programs, folder)?;
         }
@@ -406,7 +409,8 @@ impl Cluster {
     }
 
     pub(super) fn start_missing(&mut self) -> Result<()> {
-        let (program, folder) = (&self.programs, &self.folder);
+        let program = &self.programs;
+        let folder = &self.folder;
         self.nodes
             .iter_mut()
             .try_for_each(|node| node.start(program, folder))
@@ -456,7 +460,8 @@ impl Cluster {
 
 /// As in the nodes' logs, in UTC.
 pub(super) fn time_of_day(since_1970: Duration) -> String {
-    let (seconds, ms) = (since_1970.as_secs(), since_1970.subsec_millis());
+    let seconds = since_1970.as_secs();
+    let ms = since_1970.subsec_millis();
     format!(
         "{:02}:{:02}:{:02}.{ms:03}",
         seconds / 3600 % 24,

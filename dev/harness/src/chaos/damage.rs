@@ -66,7 +66,8 @@ pub(super) fn flip_bits(cluster: &mut Cluster, random: &mut Random) -> Result<()
         if length == 0 {
             continue;
         }
-        let (at, mut byte) = (random.next() % length, [0]);
+        let at = random.next() % length;
+        let mut byte = [0];
         file.read_exact_at(&mut byte, at)?;
         byte[0] ^= 1 << random.below(8);
         file.write_all_at(&byte, at)?;

@@ -17,7 +17,8 @@ pub(super) struct Disk {
 
 impl Disk {
     pub(super) fn create(below: &Path, name: &str, size: &str, cut_power: &Path) -> Result<Self> {
-        let (image, folder) = (below.join(format!("{name}.ext4")), below.join(name));
+        let image = below.join(format!("{name}.ext4"));
+        let folder = below.join(name);
         run("truncate", &["--size", size, &image.to_string_lossy()])?;
         // Nothing is kept back for root, who is the one that runs the nodes.
         run("mkfs.ext4", &["-q", "-m", "0", &image.to_string_lossy()])?;

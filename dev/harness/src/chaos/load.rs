@@ -78,7 +78,8 @@ impl Load {
 
     /// Starts our clients with their defaults, and the producers of librdkafka and Java with the settings that the manual gives.
     pub(super) fn start_for_failover(cluster: &Cluster) -> Result<Self> {
-        let (mut load, tools) = (Self::default(), &cluster.programs.tools);
+        let mut load = Self::default();
+        let tools = &cluster.programs.tools;
         load.start_ours(cluster, &[])?;
         let sources = workspace::root().join("interop/chaos");
         let settings = fs::read_to_string(sources.join("librdkafka.properties"))?;

@@ -85,9 +85,11 @@ pub(super) fn table(text: &str, order: &[&str]) -> Result<String> {
     for runs in rows.values() {
         let sum = |metric: fn(&Run) -> u64| runs.iter().map(metric).sum::<u64>();
         let longest = runs.iter().map(|run| run.longest_ms).max().unwrap_or(0) as f64 / 1000.0;
-        let (lost, repeated) = (sum(|run| run.lost), sum(|run| run.repeated));
+        let lost = sum(|run| run.lost);
+        let repeated = sum(|run| run.repeated);
         let others = sum(|run| run.faults).saturating_sub(lost + repeated);
-        let (episodes, acknowledged) = (sum(|run| run.episodes), sum(|run| run.acknowledged));
+        let episodes = sum(|run| run.episodes);
+        let acknowledged = sum(|run| run.acknowledged);
         writeln!(
             table,
             "| {} | {episodes} | {acknowledged} | {lost} | {repeated} | {others} | {longest:.1} s |",

@@ -73,10 +73,8 @@ const CASES: [Case; 5] = [
 pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     let mut cluster = Cluster::start(programs, SETUP, folder)?;
     let _server = start_query(&cluster)?;
-    let (originals, copies) = (
-        Reader::start(&cluster, TOPIC)?,
-        Reader::start(&cluster, "copies")?,
-    );
+    let originals = Reader::start(&cluster, TOPIC)?;
+    let copies = Reader::start(&cluster, "copies")?;
     let load = Load::start_for_failover(&cluster)?;
     process::until("copy from each producer", HEALING_TIMEOUT, || {
         let copied = copies.records();

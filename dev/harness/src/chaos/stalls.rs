@@ -40,8 +40,10 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     let mut cluster = Cluster::start(programs, SETUP, folder)?;
     let mut epochs = leader_epochs(&cluster)?;
     let mut clients = start_clients(&cluster)?;
-    let (mut random, mut faults) = (Random::new(super::clock_seed()), Faults::default());
-    let (started, mut changes) = (Instant::now(), 0);
+    let mut random = Random::new(super::clock_seed());
+    let mut faults = Faults::default();
+    let started = Instant::now();
+    let mut changes = 0;
     while started.elapsed().as_secs() < minutes * 60 {
         let report_at = Instant::now() + REPORT_INTERVAL;
         while Instant::now() < report_at {
@@ -61,7 +63,8 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
                 changes += 1;
             }
         }
-        let (seconds, records) = (started.elapsed().as_secs(), records_written(&cluster)?);
+        let seconds = started.elapsed().as_secs();
+        let records = records_written(&cluster)?;
         let Faults {
             stalls,
             pauses,
@@ -77,7 +80,8 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     cluster.heal(false)?;
     let result: Value =
         serde_json::from_str(&producer.output()).with_context(|| producer.errors())?;
-    let (acknowledged, written) = (&result["records"], records_written(&cluster)?);
+    let acknowledged = &result["records"];
+    let written = records_written(&cluster)?;
     ensure!(
         *acknowledged == written,
         "{acknowledged} records were acknowledged, and {written} written"

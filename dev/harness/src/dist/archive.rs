@@ -50,7 +50,8 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
 fn copy(from: impl AsRef<Path>, to: &Path) -> Result<()> {
     for entry in fs::read_dir(workspace::root().join(from))? {
         let entry = entry?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if source.is_dir() {
             copy(source, &target)?;
         } else {

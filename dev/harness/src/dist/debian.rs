@@ -36,10 +36,8 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
     };
     let size = in_root("du -sk --apparent-size . | cut -f1")?;
     // A pre-release sorts before its release with `~`.
-    let (version, architecture) = (
-        VERSION.replace('-', "~"),
-        contents.platform.debian_architecture(),
-    );
+    let version = VERSION.replace('-', "~");
+    let architecture = contents.platform.debian_architecture();
     let control = packaging("debian/control")?
         .replace("@VERSION@", &version)
         .replace("@ARCHITECTURE@", architecture)

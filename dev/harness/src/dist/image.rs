@@ -117,7 +117,8 @@ fn settings(containerfile: &str) -> Result<Value> {
     let (_, stage) = containerfile
         .split_once("FROM scratch\nCOPY --from=build /image /\n")
         .context("the Containerfile has no stage that copies /image into an empty image")?;
-    let (mut settings, mut environment) = (json!({}), Vec::new());
+    let mut settings = json!({});
+    let mut environment = Vec::new();
     for line in stage
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'))

@@ -15,10 +15,8 @@ use std::{
 pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Result<PathBuf> {
     // A hyphen separates the fields of the file's name. Python reads `1.0.0.rc.1` as a pre-release.
     let version = VERSION.replace('-', ".");
-    let (data, info) = (
-        format!("mainstem-{version}.data"),
-        format!("mainstem-{version}.dist-info"),
-    );
+    let data = format!("mainstem-{version}.data");
+    let info = format!("mainstem-{version}.dist-info");
     let mut record = format!("{info}/RECORD,,\n");
     let mut add = |path: String, bytes: &[u8], mode: u32| {
         record += &format!(

@@ -34,10 +34,8 @@ pub(crate) fn script(tools: &Tools, name: &str, folder: &Path) -> Result<Command
     if folder.exists() {
         fs::remove_dir_all(folder)?;
     }
-    let (interop, mut python) = (
-        workspace::root().join("interop"),
-        process::command("python3"),
-    );
+    let interop = workspace::root().join("interop");
+    let mut python = process::command("python3");
     let modules = [
         interop.join("connect/files"),
         files::libraries(tools),

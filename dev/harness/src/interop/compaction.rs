@@ -204,7 +204,9 @@ fn ends(data: &Path) -> BTreeMap<String, i64> {
     let text = fs::read_to_string(data.join("cleaner-offset-checkpoint")).unwrap_or_default();
     let end = |line: &str| {
         let mut words = line.split(' ');
-        let (topic, partition, end) = (words.next()?, words.next()?, words.next()?);
+        let topic = words.next()?;
+        let partition = words.next()?;
+        let end = words.next()?;
         Some((format!("{topic}-{partition}"), end.parse().ok()?))
     };
     text.lines().filter_map(end).collect()
@@ -238,10 +240,8 @@ fn values(broker: &Broker) -> Result<String> {
         )?;
         for line in found.lines() {
             let mut fields = line.splitn(3, ';');
-            let (key, size) = (
-                fields.next().unwrap_or_default(),
-                fields.next().unwrap_or_default(),
-            );
+            let key = fields.next().unwrap_or_default();
+            let size = fields.next().unwrap_or_default();
             let place = (topic, partition, key.to_owned());
             match (key, size) {
                 // Records without keys are of the time before their topic was compacted.

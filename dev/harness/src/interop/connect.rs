@@ -139,11 +139,14 @@ struct Lines {
 impl Lines {
     /// Writes about 1000 lines a second.
     fn write(folder: &Path) -> Result<Self> {
-        let (from, to) = (folder.join("in.txt"), folder.join("out.txt"));
-        let (written, is_over) = (Arc::<AtomicUsize>::default(), Arc::<AtomicBool>::default());
+        let from = folder.join("in.txt");
+        let to = folder.join("out.txt");
+        let written = Arc::<AtomicUsize>::default();
+        let is_over = Arc::<AtomicBool>::default();
         let mut file = File::create(&from)?;
         let writer = {
-            let (written, is_over) = (written.clone(), is_over.clone());
+            let written = written.clone();
+            let is_over = is_over.clone();
             thread::spawn(move || {
                 while !is_over.load(SeqCst) {
                     let next = written.load(SeqCst);

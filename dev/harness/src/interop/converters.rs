@@ -22,7 +22,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session.count_ignored(&[TEST.to_owned()], [TEST].into_iter());
         return Ok(());
     };
-    let (logs, kafka) = (session.logs()?, session.tools.kafka_libraries());
+    let logs = session.logs()?;
+    let kafka = session.tools.kafka_libraries();
     let class_path = format!("{}:{}/*:{converters}", logs.display(), kafka.display());
     compile_judge(&class_path, &logs)?;
     let (_dev, addresses) = registry::start_dev(&logs.join("dev.log"))?;
@@ -37,7 +38,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         CASES,
     ]);
     let cases = process::capture(&mut python, b"", CLIENT_TIMEOUT)?.ok()?;
-    let (mut java, answers) = (process::command("java"), logs.join("answers.jsonl"));
+    let mut java = process::command("java");
+    let answers = logs.join("answers.jsonl");
     java.args([
         "-XX:TieredStopAtLevel=1",
         "-cp",

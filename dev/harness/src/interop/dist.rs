@@ -44,7 +44,8 @@ const STATIC_CHECKS: [Check; 2] = [
 ];
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let (binary, packages) = (broker::binary(), empty_folder(session.folder("packages"))?);
+    let binary = broker::binary();
+    let packages = empty_folder(session.folder("packages"))?;
     let contents = Contents::new(&binary, Platform::host()?)?;
     check_services(session, &contents, &packages)?;
     contents.pack(Format::Wheel, &packages)?;
@@ -60,10 +61,8 @@ pub(super) fn run_static(session: &mut Session<'_>) -> Result<()> {
         session.skip("the static binary", &format!("{error:#}"));
         return Ok(());
     }
-    let (binary, packages) = (
-        dist::build(Target::Linux, "dev")?,
-        empty_folder(session.folder("packages"))?,
-    );
+    let binary = dist::build(Target::Linux, "dev")?;
+    let packages = empty_folder(session.folder("packages"))?;
     let contents = Contents::new(&binary, Platform::named(Target::Linux.triple())?)?;
     check_services(session, &contents, &packages)?;
     contents.pack(Format::Wheel, &packages)?;

@@ -84,7 +84,8 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
         ("group.min.session.timeout.ms", "1000"),
         ("group.initial.rebalance.delay.ms", "0"),
     ])?;
-    let (tools, folder) = (session.tools, session.folder("checks"));
+    let tools = session.tools;
+    let folder = session.folder("checks");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }

@@ -29,7 +29,8 @@ pub(super) fn run_rust(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
-    let (tools, compilers) = (session.tools, session.tools.root.join("wasm-compilers"));
+    let tools = session.tools;
+    let compilers = session.tools.root.join("wasm-compilers");
     provision::debian_packages(&[("/usr/bin/npm", "npm")])?;
     provision::piece(&compilers, &COMPILERS.join(" "), || {
         let mut install = Command::new("npm");

@@ -49,7 +49,8 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
-    let (tools, folder) = (session.tools, session.folder("checks"));
+    let tools = session.tools;
+    let folder = session.folder("checks");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }

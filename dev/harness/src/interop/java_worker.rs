@@ -44,10 +44,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
     let database = Postgres::start(&session.folder("broker"))?;
     database.run("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);")?;
-    let (mut python, scripts) = (
-        process::command("python3"),
-        workspace::root().join("interop/connect"),
-    );
+    let mut python = process::command("python3");
+    let scripts = workspace::root().join("interop/connect");
     python
         .arg("-B")
         .arg(scripts.join("java_worker.py"))

@@ -251,7 +251,9 @@ fn run_units(
     };
     thread::scope(|scope| {
         for _ in 0..WORKERS {
-            let (queue, results, runner) = (&queue, results.clone(), &runner);
+            let queue = &queue;
+            let results = results.clone();
+            let runner = &runner;
             scope.spawn(move || {
                 loop {
                     let Some(unit) = queue.lock().expect("no worker panics").next() else {

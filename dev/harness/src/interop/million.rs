@@ -198,7 +198,8 @@ fn with_mainstem(broker: &Broker, topic: &str, file: &Path, folder: &Path) -> Re
 fn same_files(found: &Path, expected: &Path) -> Result<()> {
     let mut found = BufReader::with_capacity(1 << 20, File::open(found)?);
     let mut expected = BufReader::with_capacity(1 << 20, File::open(expected)?);
-    let (mut left, mut right) = (Vec::new(), Vec::new());
+    let mut left = Vec::new();
+    let mut right = Vec::new();
     for number in 1.. {
         left.clear();
         right.clear();

@@ -33,10 +33,8 @@ const FORMAT: &str = "%p %T %h %K %k %S %s\\n";
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let logins = broker::free_ports::<2>()?.map(|port| format!("127.0.0.1:{port}"));
     let start = |kind, name, login: &str| {
-        let (listener, users) = (
-            format!("SASL_PLAINTEXT://{login}"),
-            format!("{PLAIN} user_mirror=\"{name}\";"),
-        );
+        let listener = format!("SASL_PLAINTEXT://{login}");
+        let users = format!("{PLAIN} user_mirror=\"{name}\";");
         let own = [
             ("listeners", listener.as_str()),
             (
@@ -46,11 +44,10 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ];
         session.broker_of(kind, name, &[SETTINGS, &own].concat())
     };
-    let (old, new) = (
-        start(Kind::Kafka, "old", &logins[0])?,
-        start(Kind::Mainstem, "new", &logins[1])?,
-    );
-    let (logs, libraries) = (session.logs()?, session.tools.mirror_libraries());
+    let old = start(Kind::Kafka, "old", &logins[0])?;
+    let new = start(Kind::Mainstem, "new", &logins[1])?;
+    let logs = session.logs()?;
+    let libraries = session.tools.mirror_libraries();
     let clusters = Clusters {
         old: Kcat {
             address: &old.address,

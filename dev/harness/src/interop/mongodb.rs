@@ -101,10 +101,8 @@ fn python(environment: Environment) -> Command {
 }
 
 fn install(tools: &Tools) -> Result<Option<Environment>> {
-    let (server, packages) = (
-        tools.root.join("mongodb/bin/mongod"),
-        tools.root.join("pymongo"),
-    );
+    let server = tools.root.join("mongodb/bin/mongod");
+    let packages = tools.root.join("pymongo");
     provision::conda(tools, "mongodb", &[SERVER])?;
     if !server.exists() {
         return Ok(None);
@@ -125,7 +123,8 @@ fn install(tools: &Tools) -> Result<Option<Environment>> {
 fn install_originals(tools: &Tools) -> Result<Environment> {
     let mut folders = Vec::new();
     for artifact in ORIGINALS {
-        let (folder, pom) = (tools.root.join(artifact.1), provision::pom_of(&[artifact]));
+        let folder = tools.root.join(artifact.1);
+        let pom = provision::pom_of(&[artifact]);
         provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;
         folders.push(folder.display().to_string());
     }

@@ -54,7 +54,8 @@ const STATEMENTS: &str = "
     CREATE TABLE totals AS SELECT kind, COUNT(*) AS n, SUM(id) AS ids FROM parts GROUP BY kind;";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let (tools, folder) = (session.tools, session.folder("processes"));
+    let tools = session.tools;
+    let folder = session.folder("processes");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
@@ -93,7 +94,8 @@ fn totals(tools: &Tools, folder: PathBuf) -> Result<()> {
         folder,
     };
     pipeline.create()?;
-    let (input, is_over) = (File::create(pipeline.input())?, AtomicBool::new(false));
+    let input = File::create(pipeline.input())?;
+    let is_over = AtomicBool::new(false);
     let (killed, written) = thread::scope(|scope| {
         let writer = scope.spawn(|| write_lines(input, &is_over));
         let killed = pipeline.kill_each();

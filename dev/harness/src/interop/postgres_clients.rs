@@ -39,11 +39,9 @@ pub(crate) fn packages(tools: &Tools) -> PathBuf {
 }
 
 pub(super) fn install(tools: &Tools) -> Result<()> {
-    let (folder, go, pom) = (
-        packages(tools),
-        provision::go(tools)?,
-        provision::pom_of(&[JDBC]),
-    );
+    let folder = packages(tools);
+    let go = provision::go(tools)?;
+    let pom = provision::pom_of(&[JDBC]);
     let source = fs::read_to_string(scripts().join("pgx.go"))?;
     provision::piece(
         &folder,

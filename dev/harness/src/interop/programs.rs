@@ -12,7 +12,8 @@ const PYTEST: &str = "pytest==9.2.0";
 const OUTPUT: &str = "alice: 42 apples\n";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let (tools, folder) = (session.tools, session.folder("pages"));
+    let tools = session.tools;
+    let folder = session.folder("pages");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
@@ -82,7 +83,8 @@ fn check_program(
     language: &str,
     command: &mut Command,
 ) -> Result<()> {
-    let (broker, folder) = (session.broker(&[])?, session.folder("pages"));
+    let broker = session.broker(&[])?;
+    let folder = session.folder("pages");
     session.check(page, || {
         save_code(
             page,

@@ -220,7 +220,8 @@ impl Need {
             }
             Self::Flink => flink(tools),
             Self::Debezium => {
-                let (folder, pom) = (tools.debezium(), pom_of(&super::capture::ARTIFACTS));
+                let folder = tools.debezium();
+                let pom = pom_of(&super::capture::ARTIFACTS);
                 piece(&folder, &pom, || fetch_libraries(&folder, &pom))
             }
             Self::FranzGo => franz_go(tools),
@@ -607,7 +608,8 @@ pub(super) fn pom_of(artifacts: &[(&str, &str, &str)]) -> String {
 }
 
 fn libraries(tools: &Tools, name: &str, artifacts: [(&str, &str); 2]) -> Result<()> {
-    let (folder, pom) = (tools.root.join(name), pom(artifacts));
+    let folder = tools.root.join(name);
+    let pom = pom(artifacts);
     piece(&folder, &format!("{pom}{LOGGING}"), || {
         fetch_libraries(&folder, &pom)
     })
@@ -742,7 +744,8 @@ pub(super) fn go(tools: &Tools) -> Result<Option<PathBuf>> {
 }
 
 fn security_clients(tools: &Tools) -> Result<()> {
-    let (folder, go) = (tools.security_clients(), go(tools)?);
+    let folder = tools.security_clients();
+    let go = go(tools)?;
     let source = fs::read_to_string(workspace::root().join("interop/security/login.go"))?;
     let python = [PYTHON_CLIENT[0], KAFKA_PYTHON];
     piece(

@@ -31,10 +31,8 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     let Some(go) = provision::go(tools)? else {
         return Ok(());
     };
-    let (folder, source) = (
-        tools.registry_clients().join("go"),
-        fs::read_to_string(source("client.go"))?,
-    );
+    let folder = tools.registry_clients().join("go");
+    let source = fs::read_to_string(source("client.go"))?;
     provision::piece(&folder, &format!("{GO_CLIENT}\n{source}"), || {
         fs::write(folder.join("client.go"), &source)?;
         fs::write(
@@ -51,14 +49,16 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let (tools, logs) = (session.tools, session.logs()?);
+    let tools = session.tools;
+    let logs = session.logs()?;
     let (_dev, addresses) = start_dev(&logs.join("dev.log"))?;
     let address = |name: &str| {
         addresses[name]
             .as_str()
             .with_context(|| format!("dev names no {name}"))
     };
-    let (kafka, url) = (address("kafka")?, address("registry")?);
+    let kafka = address("kafka")?;
+    let url = address("registry")?;
     session.check("confluent-kafka: the client", || {
         python(tools, &["client", url])
     });

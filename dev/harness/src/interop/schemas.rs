@@ -66,7 +66,8 @@ fn avro_folder(tools: &Tools) -> PathBuf {
 }
 
 pub(super) fn install_avro(tools: &Tools) -> Result<()> {
-    let (folder, pom) = (avro_folder(tools), provision::pom_of(&[AVRO]));
+    let folder = avro_folder(tools);
+    let pom = provision::pom_of(&[AVRO]);
     provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))
 }
 

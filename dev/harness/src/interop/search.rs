@@ -173,10 +173,8 @@ impl Rig<'_> {
 
     /// Starts a worker with a sink for a topic. Workers for one topic share its partitions.
     fn worker(&self, topic: &str, name: &str, more: &str) -> Result<Process> {
-        let (file, [port]) = (
-            self.folder.join(format!("{topic}.properties")),
-            broker::free_ports()?,
-        );
+        let file = self.folder.join(format!("{topic}.properties"));
+        let [port] = broker::free_ports()?;
         fs::write(
             &file,
             format!(
@@ -330,15 +328,14 @@ impl Rig<'_> {
                 "behavior.on.null.values=delete\nbatch.size=20",
             )
         };
-        let (mut expected, mut written) = (serde_json::Map::new(), 0_u64);
+        let mut expected = serde_json::Map::new();
+        let mut written = 0_u64;
         // Each round changes or deletes every key, so an old record that came last would show.
         let mut round = || {
             let mut lines = String::new();
             for number in written..written + 300 {
-                let (key, value) = (
-                    format!("k{}", number % 100),
-                    (number % 7 != 0).then(|| json!({"n": number})),
-                );
+                let key = format!("k{}", number % 100);
+                let value = (number % 7 != 0).then(|| json!({"n": number}));
                 lines += &format!(
                     "{key}|{}\n",
                     value.as_ref().map(Value::to_string).unwrap_or_default()

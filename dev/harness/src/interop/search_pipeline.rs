@@ -25,7 +25,8 @@ pub(super) fn run(search: &OpenSearch, logs: &Path) -> Result<()> {
     else {
         bail!("the page has other examples than this test expects");
     };
-    let (database, data) = (Postgres::start(logs)?, logs.join("pipeline-data"));
+    let database = Postgres::start(logs)?;
+    let data = logs.join("pipeline-data");
     let _ = fs::remove_dir_all(&data);
     database.run("CREATE DATABASE shop")?;
     let in_shop = |sql: &str| database.query(&format!("\\connect shop\n{sql}"));
@@ -95,7 +96,8 @@ fn start_dev(data: &Path, ports: [u16; 6], log: &Path) -> Result<Process> {
 fn many_changes(round: usize) -> String {
     let mut sql = String::new();
     for step in round * 1000..round * 1000 + 300 {
-        let (order, customer) = (step * 7919 % 61, step * 31 % 13);
+        let order = step * 7919 % 61;
+        let customer = step * 31 % 13;
         let _ = match step % 7 {
             0 => writeln!(sql, "DELETE FROM orders WHERE id = {order};"),
             1 => writeln!(sql, "DELETE FROM customers WHERE id = {customer};"),

@@ -306,10 +306,8 @@ impl Secured {
         };
         let mut lines = outcome.stdout.lines();
         for login in logins {
-            let (line, expected) = (
-                lines.next().unwrap_or_default(),
-                if login.is_wrong { "refused" } else { "ok" },
-            );
+            let line = lines.next().unwrap_or_default();
+            let expected = if login.is_wrong { "refused" } else { "ok" };
             session.check(&name(login), || {
                 ensure!(
                     line.starts_with(expected),
@@ -372,10 +370,8 @@ impl Secured {
             ensure!(said.contains("invalid credentials"), "{said}");
             return Ok(());
         }
-        let (arguments, value) = (
-            ["-F", &file, "-t", &topic, "-X", "fetch.wait.max.ms=20"],
-            "x".repeat(100_000) + "\n",
-        );
+        let arguments = ["-F", &file, "-t", &topic, "-X", "fetch.wait.max.ms=20"];
+        let value = "x".repeat(100_000) + "\n";
         kcat.produce(&arguments, &value)?;
         ensure!(
             kcat.consume(&arguments, "%s\n")? == value,

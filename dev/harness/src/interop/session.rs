@@ -167,7 +167,8 @@ pub(super) fn same(what: &str, found: &str, expected: &str) -> Result<()> {
         return Ok(());
     }
     let mut number = 0;
-    let (mut left, mut right) = (found.lines(), expected.lines());
+    let mut left = found.lines();
+    let mut right = expected.lines();
     loop {
         number += 1;
         let pair = (left.next(), right.next());

@@ -268,7 +268,8 @@ fn three_servers(fixture: &Fixture<'_>) -> Result<()> {
     insert(&servers[0], ORDERS / 2..ORDERS)?;
     for kind in 0..3 {
         let ids = (0..ORDERS).filter(|id| id % 3 == kind);
-        let (count, sum) = (ids.clone().count(), ids.sum::<u32>());
+        let count = ids.clone().count();
+        let sum = ids.sum::<u32>();
         let expected = format!("[{kind},{count},{sum}]");
         let query = format!("SELECT * FROM kinds WHERE kind = {kind};");
         let poll = || {

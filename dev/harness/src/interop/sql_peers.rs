@@ -33,7 +33,8 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
             .iter()
             .map(|name| ("org.apache.flink", name.as_str(), FLINK)),
     );
-    let (folder, pom) = (tools.root.join("flink-sql"), provision::pom_of(&artifacts));
+    let folder = tools.root.join("flink-sql");
+    let pom = provision::pom_of(&artifacts);
     provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;
     install_duckdb(tools)
 }

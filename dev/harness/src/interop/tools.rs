@@ -308,7 +308,8 @@ impl<'a> Player<'a> {
     ) -> Result<Self> {
         let logging = data.with_extension("log4j2.yaml");
         fs::write(&logging, LOGGING)?;
-        let (address, controller) = (broker.address.clone(), broker.controller()?);
+        let address = broker.address.clone();
+        let controller = broker.controller()?;
         Ok(Self {
             tools,
             whose,
@@ -358,8 +359,8 @@ impl<'a> Player<'a> {
                 Line::Compare(command) => {
                     let started = Instant::now();
                     let outcome = self.run(command, self.whose)?;
-                    let (line, answer) =
-                        (command.line.to_owned(), command.answer(&outcome, &names));
+                    let line = command.line.to_owned();
+                    let answer = command.answer(&outcome, &names);
                     executions.push(Execution {
                         line,
                         answer,

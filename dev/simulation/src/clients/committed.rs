@@ -120,7 +120,8 @@ impl Reader {
                 is_at_end = false;
                 continue;
             };
-            let (stable, high_watermark) = (data.last_stable_offset, data.high_watermark);
+            let stable = data.last_stable_offset;
+            let high_watermark = data.high_watermark;
             if let Err(error) = take(data, position, &mut self.records) {
                 client.shared.violation(format!(
                     "partition {partition} has a damaged batch: {error}"

@@ -36,8 +36,8 @@ pub(super) async fn read(mut client: Client) {
 
 /// Reads from the beginning again and again, which soon lies in the remote tier. No offset may be skipped or change.
 pub(super) async fn read_again(mut client: Client) {
-    let (mut positions, mut first_seen) =
-        ([Position::default(); PARTITIONS as usize], BTreeMap::new());
+    let mut positions = [Position::default(); PARTITIONS as usize];
+    let mut first_seen = BTreeMap::new();
     while !client.shared.is_over() {
         client.rest(200).await;
         let partition = client.random.below(PARTITIONS as u64) as i32;

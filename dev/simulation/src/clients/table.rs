@@ -15,14 +15,10 @@ pub(super) async fn write(mut client: Client) {
         client.rest(300).await;
     }
     while !client.shared.is_over() {
-        let (key, value) = (
-            client.random.below(KEYS) as u8,
-            (!client.random.one_in(4)).then(|| client.random.number()),
-        );
-        let (mut builder, bytes) = (
-            BatchBuilder::new(Compression::None),
-            value.map(u64::to_be_bytes),
-        );
+        let key = client.random.below(KEYS) as u8;
+        let value = (!client.random.one_in(4)).then(|| client.random.number());
+        let mut builder = BatchBuilder::new(Compression::None);
+        let bytes = value.map(u64::to_be_bytes);
         builder
             .append(&NewRecord {
                 timestamp: now_ms(),

@@ -325,7 +325,8 @@ impl Instance {
             }],
             ..Default::default()
         };
-        let (key, version) = (Key::Group(group_name(group)), self.versions.offset_commit);
+        let key = Key::Group(group_name(group));
+        let version = self.versions.offset_commit;
         let committed = self.ask(client, key, (&request, version), |response| {
             response.topics[0].partitions[0].error_code
         });

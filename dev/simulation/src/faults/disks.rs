@@ -59,7 +59,8 @@ impl Faults {
         shared: &Shared,
         moments: &mut Moments,
     ) {
-        let (end, mut next) = (world.now + self.length(MS * 10_000), world.now);
+        let end = world.now + self.length(MS * 10_000);
+        let mut next = world.now;
         let harms_machines = !self.random.one_in(3);
         while world.now < end {
             if harms_machines {
@@ -138,7 +139,8 @@ fn wait_for_points(
             .max()
             .unwrap_or(0)
     };
-    let (wanted, end) = (newest(world) + 2, world.now + TIMEOUT);
+    let wanted = newest(world) + 2;
+    let end = world.now + TIMEOUT;
     while newest(world) < wanted {
         if world.now > end {
             return Err(format!(

@@ -42,7 +42,8 @@ impl Faults {
             if broker != place {
                 self.silence(world, broker);
             }
-            let (id, start) = (world.machines[broker].id, world.now);
+            let id = world.machines[broker].id;
+            let start = world.now;
             let writes =
                 world
                     .clients

@@ -101,7 +101,8 @@ fn anchors(text: &str) -> BTreeSet<String> {
             .chars()
             .filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
         let base = kept.collect::<String>().replace(' ', "-");
-        let (mut anchor, mut repeats) = (base.clone(), 0);
+        let mut anchor = base.clone();
+        let mut repeats = 0;
         while !anchors.insert(anchor) {
             repeats += 1;
             anchor = format!("{base}-{repeats}");

@@ -76,7 +76,8 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
         .map(|used| (used.name, &used.path))
         .collect();
 
-    let (mut problems, mut graph) = (BTreeSet::new(), Graph::new());
+    let mut problems = BTreeSet::new();
+    let mut graph = Graph::new();
     for Source {
         file, module, uses, ..
     } in sources.iter().filter(|source| !source.module.is_empty())
@@ -93,7 +94,8 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
                 .get(path[0])
                 .filter(|_| rank(path).is_none())
                 .map_or(path, |path| *path);
-            let (from, to) = (unit(module, &modules), unit(path, &modules));
+            let from = unit(module, &modules);
+            let to = unit(path, &modules);
             let hides_modules =
                 path[0] == "*" || path[0] == module[0] && matches!(path[1..], [] | ["*"]);
             if hides_modules {
@@ -125,7 +127,8 @@ fn unit<'a>(path: &[&'a str], modules: &BTreeSet<Path<'a>>) -> Path<'a> {
 
 /// Names each module that is part of a circle at least once.
 fn circles(graph: &Graph<'_>) -> Vec<String> {
-    let (mut problems, mut named) = (Vec::new(), BTreeSet::new());
+    let mut problems = Vec::new();
+    let mut named = BTreeSet::new();
     for start in graph.keys() {
         let mut trail = vec![start];
         if named.contains(start) || !leads_back(graph, &mut trail, &mut BTreeSet::new()) {

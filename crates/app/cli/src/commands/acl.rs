@@ -279,7 +279,8 @@ impl Rights {
             let valid = inspect::acls::operations(pattern.resource_type);
             for operation in &self.operations {
                 if !valid.contains(operation) {
-                    let (resource, operation) = (resource_of(&pattern), plain(operation.word()));
+                    let resource = resource_of(&pattern);
+                    let operation = plain(operation.word());
                     return Err(Failure::new(
                         Exit::Usage,
                         format!("{resource} has no operation `{operation}`"),
@@ -317,7 +318,8 @@ fn sentence(acl: &AclBinding) -> String {
     if inspect::acls::is_membership(acl) {
         return format!("{} as a member of {}", acl.principal, acl.pattern.name);
     }
-    let (permission, operation) = (plain(acl.permission.word()), plain(acl.operation.word()));
+    let permission = plain(acl.permission.word());
+    let operation = plain(acl.operation.word());
     let host = if acl.host == "*" {
         String::new()
     } else {

@@ -208,10 +208,8 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
     let (repository, point) = arguments.choose(&config).await?;
     let found = repository.verify(&Host::default(), &config, &point).await?;
     if found.is_empty() {
-        let (partitions, size) = (
-            counted(point.partitions, "partition"),
-            byte_size(point.bytes),
-        );
+        let partitions = counted(point.partitions, "partition");
+        let size = byte_size(point.bytes);
         return output::say(&format!(
             "{} is intact: {partitions}, {size} outside tiered storage",
             describe(&point)

@@ -416,11 +416,9 @@ impl TaskRow {
                 .collect(),
         };
         let tasks = connector.tasks.iter().map(task);
-        let (name, state, trace) = (
-            connector.name.clone(),
-            connector.state.clone(),
-            connector.trace.clone(),
-        );
+        let name = connector.name.clone();
+        let state = connector.state.clone();
+        let trace = connector.trace.clone();
         let own = Self {
             connector: name,
             state,
@@ -472,7 +470,8 @@ fn all(api: &Api) -> Result<Vec<ConnectorRow>, Failure> {
 
 /// Returns the connectors with these names that there are, and why another one cannot be shown.
 fn named(api: &Api, names: &[String]) -> (Vec<ConnectorRow>, Option<Failure>) {
-    let (mut found, mut failure) = (Vec::new(), None::<Failure>);
+    let mut found = Vec::new();
+    let mut failure = None::<Failure>;
     for name in names {
         match api.send(
             Method::GET,

@@ -84,7 +84,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         )
     };
     roles::run(aborted, async move |node| {
-        let (listener, scheme) = (settings.bind()?, settings.scheme());
+        let listener = settings.bind()?;
+        let scheme = settings.scheme();
         let address = node.add(console::start(settings, listener)?);
         Ok(format!("The console is ready at {scheme}://{address}\n"))
     })

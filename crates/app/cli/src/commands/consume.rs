@@ -455,7 +455,8 @@ async fn assign(
         deleted = deleted.or_else(|| Some((at, bounds, span.deleted_from(bounds)?)));
     }
     if let Some((at, bounds, offset)) = deleted.filter(|_| starts.is_empty()) {
-        let (earliest, latest) = (bounds.earliest, bounds.latest);
+        let earliest = bounds.earliest;
+        let latest = bounds.latest;
         return Err(fatal(Error::OffsetOutOfRange {
             partition: at.to_string(),
             offset,

@@ -92,9 +92,8 @@ impl Arguments {
     }
 
     fn verdict(&self, health: &Report) -> Result<(), Failure> {
-        let (required, fail) = (self.required_parts(), |what: String| {
-            Err(Failure::new(Exit::Other, what))
-        });
+        let required = self.required_parts();
+        let fail = |what: String| Err(Failure::new(Exit::Other, what));
         let broken = health
             .findings
             .iter()
@@ -113,10 +112,8 @@ impl Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let (cluster, parts) = (
-        arguments.cluster.connect().await?,
-        arguments.checked_parts(),
-    );
+    let cluster = arguments.cluster.connect().await?;
+    let parts = arguments.checked_parts();
     let platform = arguments
         .platform
         .find(&cluster, &arguments.cluster, &parts)
@@ -141,7 +138,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn check(platform: &Platform, required: &[Part]) -> Report {
-    let (monitor, started) = (Monitor::default(), Instant::now());
+    let monitor = Monitor::default();
+    let started = Instant::now();
     monitor.start(platform);
     monitor.wait_for(&[Part::Brokers]).await;
     let deadline = if monitor.report().parts.get(&Part::Brokers) == Some(&Status::Broken) {

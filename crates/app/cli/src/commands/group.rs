@@ -476,11 +476,9 @@ async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>
     for some in listed.chunks(GROUPS_AT_ONCE) {
         let mut requests = Vec::new();
         for group in some {
-            let (admin, id, kind) = (
-                Admin::new(admin.cluster()),
-                group.group_id.clone(),
-                group.group_type,
-            );
+            let admin = Admin::new(admin.cluster());
+            let id = group.group_id.clone();
+            let kind = group.group_type;
             requests.push(tokio::spawn(Box::pin(async move {
                 groups::positions(&admin, &id, kind).await.ok()
             })));
@@ -626,7 +624,8 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
         .collect_map();
     let ages = time_lag::measure(admin.cluster(), &lagging, TIME_LAG_TIMEOUT).await;
     let partition = |at: &TopicPartition| {
-        let (position, end) = (positions.get(at), ends.get(at).copied());
+        let position = positions.get(at);
+        let end = ends.get(at).copied();
         Partition {
             topic: at.topic.to_string(),
             partition: at.partition,

@@ -214,7 +214,8 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
     } else {
         (arguments.records / MAX_TIMED_RECORDS).max(1)
     };
-    let (mut timed, mut histogram) = (JoinSet::new(), histogram());
+    let mut timed = JoinSet::new();
+    let mut histogram = histogram();
     let mut progress = Progress::new(Total::Records(arguments.records), false);
     let mut interrupt = Interrupt::listen()?;
     let started = Instant::now();
@@ -362,7 +363,8 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
         .await?;
     let interrupt = Interrupt::listen()?;
     let started = Instant::now();
-    let (rate, records) = (arguments.rate, arguments.records);
+    let rate = arguments.rate;
+    let records = arguments.records;
     let sending = async {
         for number in 0..records {
             if interrupt.is_requested() {
@@ -383,7 +385,8 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
     };
     let mut stopped = interrupt.clone();
     let reading = async {
-        let (mut seen, mut histogram) = (0, histogram());
+        let mut seen = 0;
+        let mut histogram = histogram();
         let mut progress = Progress::new(Total::Records(records), false);
         while seen < records {
             let polled = tokio::select! {

@@ -77,7 +77,8 @@ impl PlatformArguments {
     ) -> Result<Platform, Failure> {
         let mut options = Vec::from(self.options());
         options.retain(|(part, ..)| parts.contains(part));
-        let (mut of_dev, mut groups) = (Vec::new(), Vec::new());
+        let mut of_dev = Vec::new();
+        let mut groups = Vec::new();
         let discovery = async {
             for (part, ..) in &options {
                 of_dev.push(schema_registry::announced(cluster, *part).await);
@@ -88,7 +89,8 @@ impl PlatformArguments {
         };
         let _ = timeout(DISCOVERY_TIMEOUT, Box::pin(discovery)).await;
         of_dev.resize(options.len(), None);
-        let (profile, mut servers) = (arguments.registry_properties()?, Vec::new());
+        let profile = arguments.registry_properties()?;
+        let mut servers = Vec::new();
         for ((part, typed, variable, port), of_dev) in options.into_iter().zip(of_dev) {
             let server = |server: rest::Server, origin| {
                 let name = server.url.to_string();
@@ -123,11 +125,9 @@ impl PlatformArguments {
                 let defaults = of_profile
                     .map(|_| client_settings(&profile))
                     .unwrap_or_default();
-                let (url, login, settings) = (
-                    rest::url(Some(url.to_owned()), variable, port),
-                    self.login.clone(),
-                    arguments.merged()?,
-                );
+                let url = rest::url(Some(url.to_owned()), variable, port);
+                let login = self.login.clone();
+                let settings = arguments.merged()?;
                 let open = move || match defaults.is_empty() {
                     true => rest::Server::with_cluster_settings(url?, login, settings),
                     false => rest::Server::with_defaults(url?, login, defaults),

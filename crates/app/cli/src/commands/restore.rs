@@ -63,10 +63,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     for damage in &report.skipped {
         note!("warning: left out {damage}");
     }
-    let (replicas, size) = (
-        counted(report.replicas, "partition"),
-        byte_size(report.bytes),
-    );
+    let replicas = counted(report.replicas, "partition");
+    let size = byte_size(report.bytes);
     output::say(&format!(
         "restored node {} of cluster {}: {replicas}, {size}",
         config.node.node_id, point.cluster_id

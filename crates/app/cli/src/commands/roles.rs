@@ -51,7 +51,8 @@ pub(super) fn add_registry(
     settings: node::registry::Settings,
 ) -> Result<String, Error> {
     warn(settings.notices());
-    let (listener, scheme) = (settings.bind()?, settings.scheme());
+    let listener = settings.bind()?;
+    let scheme = settings.scheme();
     let address = node.add(node::registry::start(settings, listener)?);
     Ok(format!(
         "The schema registry is ready at {scheme}://{address}\n"
@@ -65,7 +66,8 @@ pub(super) fn add_sql(
     mode: node::sql::Mode,
 ) -> Result<String, Error> {
     warn(settings.notices());
-    let (listener, scheme) = (settings.bind()?, settings.scheme());
+    let listener = settings.bind()?;
+    let scheme = settings.scheme();
     let server = node::sql::start(settings, listener, mode)?;
     let postgres = server
         .postgres_address()

@@ -156,7 +156,8 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     write_private(&root.join(CA_KEY), &authority.key_pem())?;
     let trusted = authority.certificate_pem()?;
     write_private(&root.join(CA_CERTIFICATE), &trusted)?;
-    let (password, mechanism) = (secrets::new_password(), ScramMechanism::ScramSha512);
+    let password = secrets::new_password();
+    let mechanism = ScramMechanism::ScramSha512;
     let connection = [
         ("bootstrap.servers", &*plan.bootstrap_servers()),
         ("security.protocol", "SASL_SSL"),
@@ -181,13 +182,12 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             login.name, login.password
         )
     };
-    let (mut credentials, mut acls) = (vec![credential(login)], Vec::new());
+    let mut credentials = vec![credential(login)];
+    let mut acls = Vec::new();
     for server in Server::ALL {
-        let (own, name, password) = (
-            root.join(server.name()),
-            server.user(),
-            secrets::new_password(),
-        );
+        let own = root.join(server.name());
+        let name = server.user();
+        let password = secrets::new_password();
         let login = Login {
             name: &name,
             password: &password,
@@ -359,7 +359,8 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
         ))?;
     }
     for server in Server::ALL {
-        let (name, machine) = (server.name(), arguments.machine());
+        let name = server.name();
+        let machine = arguments.machine();
         let target = arguments.node_dir.as_ref().unwrap_or(folder).join(name);
         let copy = arguments.node_dir.as_ref().map(|_| {
             format!(

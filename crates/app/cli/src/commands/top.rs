@@ -144,12 +144,15 @@ async fn watch(
             Failure::new(Exit::Other, format!("cannot listen for signals: {error}"))
         })
     };
-    let (mut interrupt, mut terminate) = (listen(Signal::Interrupt)?, listen(Signal::Terminate)?);
-    let (mut hang_up, mut resize) = (listen(Signal::HangUp)?, listen(Signal::Resize)?);
+    let mut interrupt = listen(Signal::Interrupt)?;
+    let mut terminate = listen(Signal::Terminate)?;
+    let mut hang_up = listen(Signal::HangUp)?;
+    let mut resize = listen(Signal::Resize)?;
     let mut suspend = listen(Signal::Suspend)?;
     let [mut next_sample, mut next_check] = [tokio::time::Instant::now(); 2];
     // At most one request for a sample, in a task of its own, so that keys work while it waits for a broker.
-    let (mut samples, mut sampler) = (JoinSet::new(), Sampler::default());
+    let mut samples = JoinSet::new();
+    let mut sampler = Sampler::default();
     loop {
         view.set_health(monitor.report());
         paint(&view.draw(size().0, size().1, colour))?;

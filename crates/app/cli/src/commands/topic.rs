@@ -331,7 +331,8 @@ async fn create(arguments: Create) -> Result<(), Failure> {
 }
 
 async fn list(arguments: List) -> Result<(), Failure> {
-    let (cluster, format) = (arguments.cluster.connect().await?, arguments.output.format);
+    let cluster = arguments.cluster.connect().await?;
+    let format = arguments.output.format;
     let topics = cluster.all_topics().await?;
     let is_wide = arguments.wide.is_wide(format);
     let sizes = if is_wide {

@@ -259,10 +259,8 @@ async fn list(arguments: ListArguments) -> Result<(), Failure> {
 }
 
 async fn delete(arguments: Delete) -> Result<(), Failure> {
-    let (admin, name) = (
-        arguments.cluster.connect_to_change().await?,
-        &arguments.name,
-    );
+    let admin = arguments.cluster.connect_to_change().await?;
+    let name = &arguments.name;
     let mechanisms = mechanisms_of(&admin, name).await?;
     if mechanisms.is_empty() {
         return Err(unknown(name));
@@ -281,7 +279,8 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
         ..AclFilter::any()
     };
     if let Ok(acls @ [_, ..]) = admin.describe_acls(&filter).await.as_deref() {
-        let (count, name) = (counted(acls.len() as u64, "ACL"), word(name));
+        let count = counted(acls.len() as u64, "ACL");
+        let name = word(name);
         note!("warning: the name still has {count}; run `mainstem acl delete {name}`");
     }
     let tokens = admin

@@ -119,7 +119,9 @@ fn unquoted(raw: &[&str]) -> impl Iterator<Item = String> {
 /// Splits a line at its spaces. Returns the words with their quotes, and the quote that is still open at the end. The last word
 /// is empty if the line ends with a space.
 fn split(line: &str) -> (Vec<&str>, Option<char>) {
-    let (mut words, mut start, mut quote) = (Vec::new(), 0, None);
+    let mut words = Vec::new();
+    let mut start = 0;
+    let mut quote = None;
     let mut chars = line.char_indices();
     while let Some((at, c)) = chars.next() {
         match (c, quote) {

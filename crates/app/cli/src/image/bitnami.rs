@@ -77,10 +77,8 @@ impl ConfigFolder {
 
     /// Returns the path of a file. It can also be mounted where Bitnami's image would copy it.
     pub(super) fn file(&self, name: &str) -> PathBuf {
-        let (mounted, copy) = (
-            self.0.join(name),
-            Path::new("/opt/bitnami/kafka/config").join(name),
-        );
+        let mounted = self.0.join(name);
+        let copy = Path::new("/opt/bitnami/kafka/config").join(name);
         if !mounted.exists() && copy.exists() {
             copy
         } else {

@@ -39,7 +39,8 @@ pub(crate) fn settings(
     variables: &mut Variables,
     file: Properties,
 ) -> Result<(Properties, NewCluster), Failure> {
-    let (is_bitnami, folder) = (bitnami::is_meant(variables), ConfigFolder::of(variables));
+    let is_bitnami = bitnami::is_meant(variables);
+    let folder = ConfigFolder::of(variables);
     variables.take("KAFKA_MOUNTED_CONF_DIR");
     if variables.take("KAFKA_CREATE_TOPICS").is_some() {
         variables.warn(
@@ -116,10 +117,8 @@ fn add_variables_except(variables: &mut Variables, settings: &mut Properties, ex
 fn read_secret_files(variables: &mut Variables, settings: &mut Properties) {
     for (suffix, replacement) in SECRET_FILES {
         for (key, name) in Vec::from_iter(settings.extract_if(.., |key, _| key.ends_with(suffix))) {
-            let (setting, path) = (
-                key.replace(suffix, replacement),
-                Path::new(SECRETS).join(name.trim()),
-            );
+            let setting = key.replace(suffix, replacement);
+            let path = Path::new(SECRETS).join(name.trim());
             let value = if settings.contains_key(&setting) {
                 Err(format!("`{setting}` is set"))
             } else if setting.ends_with(".password") {

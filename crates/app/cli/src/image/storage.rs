@@ -147,7 +147,8 @@ impl NewCluster {
 
 /// Runs `kafka-storage format`. Its options and its output have credentials, so they stay out of the process list and the log.
 fn run_format(settings: &Properties, options: &[String]) -> io::Result<Output> {
-    let (mut config, mut arguments) = (NamedTempFile::new()?, NamedTempFile::new()?);
+    let mut config = NamedTempFile::new()?;
+    let mut arguments = NamedTempFile::new()?;
     config.write_all(file_text(settings).as_bytes())?;
     arguments.write_all(options.join("\n").as_bytes())?;
     let mut command = Command::new(env::current_exe()?);

@@ -127,7 +127,8 @@ fn an_address_that_is_no_broker_says_why() {
         .failed(3, &[&dev.kafka, "does not ask for SASL"]);
     // Where one of several works, that is enough.
     run("topic list", &format!("{},{}", nowhere(), dev.kafka)).ok();
-    let (one, two) = (nowhere(), nowhere());
+    let one = nowhere();
+    let two = nowhere();
     run("topic list", &format!("{one},{two}")).failed(3, &[&one, &two, "none of"]);
     for wrong in ["nonsense:port", "", "a:99999"] {
         run("topic list", wrong).failed(2, &["HOST:PORT"]);

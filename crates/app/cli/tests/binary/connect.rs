@@ -24,7 +24,8 @@ fn write(path: &Path, text: &str) -> String {
 fn a_file_goes_through_a_topic_into_another_file() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
-    let (from, to) = (write(&at("in.txt"), "one\r\ntwo\r\nthree"), at("out.txt"));
+    let from = write(&at("in.txt"), "one\r\ntwo\r\nthree");
+    let to = at("out.txt");
     let source = format!(
         r#"{{"name":"in","config":{{"connector.class":"FileStreamSource","file":"{from}","topic":"lines","last.line.delay.ms":10}}}}"#
     );
@@ -153,10 +154,8 @@ fn kafkas_script_for_groups_works_by_name() {
     let group = format!(
         "{alone}group.id=workers\nconfig.storage.topic=configs\nconfig.storage.replication.factor=1\noffset.storage.topic=offsets\noffset.storage.replication.factor=1\nstatus.storage.topic=statuses\nstatus.storage.replication.factor=1\n"
     );
-    let (alone, group) = (
-        write(&folder.path().join("alone.properties"), &alone),
-        write(&folder.path().join("group.properties"), &group),
-    );
+    let alone = write(&folder.path().join("alone.properties"), &alone);
+    let group = write(&folder.path().join("group.properties"), &group);
     let mut command = binary();
     command.args(["connect-distributed.sh", &alone]);
     finish(command, b"").failed(2, &["group.id"]);
@@ -218,10 +217,8 @@ fn the_log_names_what_is_wrong() {
     );
     let missing = at("missing.txt").display().to_string();
     let nowhere = at("no/folder/a.db").display().to_string();
-    let (out, cut) = (
-        at("out.txt").display().to_string(),
-        at("cut.properties").display().to_string(),
-    );
+    let out = at("out.txt").display().to_string();
+    let cut = at("cut.properties").display().to_string();
     let mut files = vec![write(&at("worker.properties"), &worker)];
     for (name, text) in [
         ("waits", format!("connector.class=FileStreamSource\ntopic=lines\nfile={missing}")),
@@ -286,7 +283,8 @@ fn the_log_names_what_is_wrong() {
 
 #[test]
 fn dev_keeps_connectors_with_their_states_and_offsets() {
-    let (files, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let files = tempfile::tempdir().unwrap();
+    let data = tempfile::tempdir().unwrap();
     let at = |name: &str| files.path().join(name);
     let lines = write(&at("in.txt"), "one\n");
     let mut dev = Dev::in_folder(data.path());

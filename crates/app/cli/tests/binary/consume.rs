@@ -350,10 +350,12 @@ fn json_goes_round() {
 fn whole_files_other_delimiters_and_formats_are_produced() {
     let dev = Dev::ephemeral();
     let folder = tempfile::tempdir().unwrap();
-    let (one, two) = (folder.path().join("one"), folder.path().join("two"));
+    let one = folder.path().join("one");
+    let two = folder.path().join("two");
     std::fs::write(&one, b"a\nb\n").unwrap();
     std::fs::write(&two, b"k1=v1;k2=v2").unwrap();
-    let (one, two) = (one.to_str().unwrap(), two.to_str().unwrap());
+    let one = one.to_str().unwrap();
+    let two = two.to_str().unwrap();
     dev.run("topic create t").ok();
     dev.run(&format!("produce t --file {one} {one}")).ok();
     dev.run(&format!("produce t -D ; -K = --lines {two}")).ok();

@@ -54,7 +54,8 @@ fn run(line: &str) -> CommandOutput {
 
 #[test]
 fn the_users_of_bitnamis_image_log_in_also_after_a_restart() {
-    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_port();
     let variables = format!(
         "KAFKA_CFG_LISTENERS=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:{port} KAFKA_CFG_LOG_DIRS={}
          KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=one,t\"w=o KAFKA_MAINSTEM_ADMIN_LISTENER=",
@@ -75,10 +76,8 @@ fn the_users_of_bitnamis_image_log_in_also_after_a_restart() {
 
 #[test]
 fn each_of_confluents_images_is_replaced() {
-    let (folder, kafka) = (
-        tempfile::tempdir().unwrap(),
-        format!("127.0.0.1:{}", free_port()),
-    );
+    let folder = tempfile::tempdir().unwrap();
+    let kafka = format!("127.0.0.1:{}", free_port());
     let folder = folder.path().display();
     let variables = format!(
         "KAFKA_ZOOKEEPER_CONNECT=unused KAFKA_LISTENERS=PLAINTEXT://{kafka} KAFKA_LOG_DIRS={folder}/data

@@ -258,7 +258,8 @@ fn compaction_survives_kills() {
     for _ in 0..5 {
         let mut wire = Wire::to(address(&dev));
         for number in 0..300 {
-            let (key, value) = (number % KEYS, "x".repeat(100));
+            let key = number % KEYS;
+            let value = "x".repeat(100);
             let record = NewRecord {
                 timestamp: now_ms(),
                 key: Some(&[key as u8]),

@@ -95,7 +95,8 @@ impl Broker {
 
     /// A batch with a right checksum over what are no records.
     pub(crate) fn nonsense(self, count: usize) -> Self {
-        let (base, sound) = (self.end(), testkit::batch(&vec!["longer than that"; count]));
+        let base = self.end();
+        let sound = testkit::batch(&vec!["longer than that"; count]);
         let mut bytes = sound.to_vec();
         bytes[BODY..].fill(0xff);
         let bytes = testkit::tampered(&bytes.into(), |header: &mut BatchHeader| {

@@ -34,7 +34,8 @@ fn respond_once(listener: &TcpListener, config: ServerConfig, json: &str) -> io:
 /// Runs a command against a server with a new certificate. Returns its output, and the request line if one arrived.
 fn run(words: &[&str], json: &'static str, is_trusted: bool) -> (CommandOutput, Option<String>) {
     let certificate = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (own, other) = (certificate(), certificate());
+    let own = certificate();
+    let other = certificate();
     let roots = tempfile::NamedTempFile::new().unwrap();
     fs::write(
         roots.path(),

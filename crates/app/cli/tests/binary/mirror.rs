@@ -37,7 +37,8 @@ fn fails(command: Command, reason: &str) {
 
 #[test]
 fn a_group_goes_on_where_it_stopped_and_a_gap_stops_the_mirror() {
-    let (old, new) = (Dev::ephemeral(), Dev::ephemeral());
+    let old = Dev::ephemeral();
+    let new = Dev::ephemeral();
     old.run("topic create orders other --partitions 1").ok();
     old.run_with("produce orders", b"gone\na\nb\nc\n").ok();
     let mut wire = testkit::Wire::to(old.kafka.parse().unwrap());
@@ -79,7 +80,8 @@ fn a_cluster_is_not_copied_into_itself() {
 
 #[test]
 fn a_mirror_that_stops_has_written_its_offset_syncs() {
-    let (old, new) = (Dev::ephemeral(), Dev::ephemeral());
+    let old = Dev::ephemeral();
+    let new = Dev::ephemeral();
     old.run("topic create orders --partitions 1").ok();
     old.run_with("produce orders", b"a\n").ok();
     let folder = tempfile::tempdir().unwrap();

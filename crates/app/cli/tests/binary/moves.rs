@@ -30,10 +30,8 @@ struct Nodes {
 
 impl Nodes {
     fn start() -> Self {
-        let (folder, controller_ports) = (
-            tempfile::tempdir().unwrap(),
-            [free_port(), free_port(), free_port()],
-        );
+        let folder = tempfile::tempdir().unwrap();
+        let controller_ports = [free_port(), free_port(), free_port()];
         let mut nodes = Self {
             folder,
             controller_ports,
@@ -62,11 +60,9 @@ impl Nodes {
                 ),
                 None => ("broker", String::new()),
             };
-            let (voters, data, file) = (
-                voters.join(","),
-                self.path(&id.to_string()),
-                self.path(&format!("{id}.properties")),
-            );
+            let voters = voters.join(",");
+            let data = self.path(&id.to_string());
+            let file = self.path(&format!("{id}.properties"));
             let settings = format!(
                 "node.id={id}\nprocess.roles={roles}\nlisteners=PLAINTEXT://{address}{listener}\ncontroller.listener.names=CONTROLLER\n\
                  controller.quorum.voters={voters}\nlog.dirs={data}\ndefault.replication.factor=3\nmin.insync.replicas=2\n\
@@ -186,11 +182,10 @@ struct Load {
 
 impl Load {
     fn start(servers: String) -> Self {
-        let (is_over, written) = (
-            Arc::new(AtomicBool::new(false)),
-            Arc::new(AtomicUsize::new(0)),
-        );
-        let (ends, count) = (is_over.clone(), written.clone());
+        let is_over = Arc::new(AtomicBool::new(false));
+        let written = Arc::new(AtomicUsize::new(0));
+        let ends = is_over.clone();
+        let count = written.clone();
         let write = async move {
             let producer = Producer::new(
                 &Cluster::connect(servers).await.unwrap(),
@@ -200,7 +195,8 @@ impl Load {
             while !ends.load(Relaxed) {
                 pace.tick().await;
                 let number = count.load(Relaxed);
-                let (value, partition) = (number.to_string(), Some((number % PARTITIONS) as i32));
+                let value = number.to_string();
+                let partition = Some((number % PARTITIONS) as i32);
                 let record = producer::Record {
                     topic: "t",
                     partition,

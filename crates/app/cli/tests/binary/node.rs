@@ -68,7 +68,8 @@ impl Dev {
 
     /// Kills it and starts it again on the same folder and port, as clients that go on expect.
     pub(crate) fn kill_and_restart(self) -> Self {
-        let (kafka, folder) = (self.kafka.clone(), self.data_dir.clone());
+        let kafka = self.kafka.clone();
+        let folder = self.data_dir.clone();
         self.kill();
         let port = kafka.rsplit(':').next().unwrap();
         Self::start(port, &["--data-dir", &folder])
@@ -117,7 +118,9 @@ impl Dev {
         }
         let ready: Value = serde_json::from_str(&line).unwrap();
         let text = |key: &str| ready[key].as_str().unwrap().to_owned();
-        let (kafka, admin, connect) = (text("kafka"), text("admin"), text("connect"));
+        let kafka = text("kafka");
+        let admin = text("admin");
+        let connect = text("connect");
         Self {
             kafka,
             admin,

@@ -25,10 +25,8 @@ struct Platform {
 
 impl Platform {
     fn start(token_lifetime_seconds: i64) -> Self {
-        let (provider, kafka) = (
-            Provider::start(token_lifetime_seconds),
-            format!("127.0.0.1:{}", free_port()),
-        );
+        let provider = Provider::start(token_lifetime_seconds);
+        let kafka = format!("127.0.0.1:{}", free_port());
         let mut platform = Self {
             provider,
             kafka,
@@ -113,10 +111,8 @@ impl Platform {
 
     /// Starts a server whose REST API asks for a login, and returns the options with which a command calls it.
     fn serve_rest(&mut self, line: &str, prefix: &str, more: &str) -> String {
-        let (url, client) = (
-            format!("http://127.0.0.1:{}", free_port()),
-            self.client(prefix),
-        );
+        let url = format!("http://127.0.0.1:{}", free_port());
+        let client = self.client(prefix);
         self.serve(
             line,
             &format!("{client}listeners={url}\nmainstem.http.authentication=cluster\n{more}"),
@@ -206,8 +202,8 @@ fn the_registry_and_the_console_log_in() {
         &(platform.client("") + "mainstem.http.authentication=none"),
     );
     eventually("the console's topics", || {
-        let (mut stream, mut response) =
-            (TcpStream::connect(("127.0.0.1", port)).ok()?, String::new());
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
+        let mut response = String::new();
         stream.write_all(b"GET /api/topics HTTP/1.0\r\n\r\n").ok()?;
         stream.read_to_string(&mut response).ok()?;
         response.contains("orders").then_some(())
@@ -285,7 +281,8 @@ fn connect_logs_in_and_a_connector_names_only_listed_endpoints() {
 
 #[test]
 fn the_mirror_logs_in_to_its_source_and_its_target() {
-    let (mut platform, other) = (Platform::start(600), Dev::ephemeral());
+    let mut platform = Platform::start(600);
+    let other = Dev::ephemeral();
     other.run("topic create returns --partitions 1").ok();
     other.run_with("produce returns", b"back\n").ok();
     let flows = "clusters=a,b\na->b.enabled=true\nb->a.enabled=true\ntopics=orders,returns\n\

@@ -226,7 +226,8 @@ fn the_doctor_names_what_is_wrong() {
     dev.run("produce accounts nokey")
         .failed(1, &["1 record is refused", "needs a key"]);
     assert!(!text(subjects(&dev)).contains("accounts"));
-    let (folder, nowhere) = (tempfile::tempdir().unwrap(), "127.0.0.1:1");
+    let folder = tempfile::tempdir().unwrap();
+    let nowhere = "127.0.0.1:1";
     let server = crate::server::advertising(folder.path(), nowhere);
     let ill = run(&format!("doctor -b {}", server.address));
     assert!(
@@ -241,7 +242,8 @@ fn the_doctor_names_what_is_wrong() {
 
 #[test]
 fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
-    let (dev, folder) = (Dev::ephemeral(), tempfile::tempdir().unwrap());
+    let dev = Dev::ephemeral();
+    let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).display().to_string();
     let healthy = dev.run("doctor --parts all").text();
     assert!(

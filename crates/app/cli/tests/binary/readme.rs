@@ -74,7 +74,8 @@ fn check_page(path: &str, commands: usize) {
     let transcript = transcript(&page);
     assert_eq!(transcript.len(), commands, "{transcript:#?}");
     for (command, shown) in transcript {
-        let (expected, deadline) = ((Some(0), shown.to_owned()), Instant::now() + RESULT_TIMEOUT);
+        let expected = (Some(0), shown.to_owned());
+        let deadline = Instant::now() + RESULT_TIMEOUT;
         let mut result = run(command);
         while result != expected && only_reads(command) && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(200));

@@ -365,10 +365,8 @@ fn two_registries_are_compared() {
 #[test]
 fn a_topic_with_a_schema_is_searched_queried_and_guarded() {
     let shop = Shop::with(&[("order.avsc", ORDER)]);
-    let (tea, rum) = (
-        "{\"id\":1,\"item\":\"tea\"}\n",
-        "{\"id\":2,\"item\":\"rum\"}\n",
-    );
+    let tea = "{\"id\":1,\"item\":\"tea\"}\n";
+    let rum = "{\"id\":2,\"item\":\"rum\"}\n";
     let produced = shop.run_with(
         "produce orders -K = --schema order.avsc",
         format!("a={tea}b={rum}").as_bytes(),

@@ -119,15 +119,14 @@ impl Site {
 
 #[test]
 fn the_page_about_a_secured_cluster_is_real() {
-    let (mut site, page) = (Site::new(), read("docs/security/README.md"));
+    let mut site = Site::new();
+    let page = read("docs/security/README.md");
     let transcript = transcript(&page);
     assert_eq!(transcript.len(), 13, "{transcript:#?}");
     let address = node_address();
     for (command, shown) in transcript {
-        let (line, is_init) = (
-            command.strip_prefix("mainstem ").unwrap(),
-            command.contains("security init"),
-        );
+        let line = command.strip_prefix("mainstem ").unwrap();
+        let is_init = command.contains("security init");
         let output = site.run(&if is_init {
             format!("{line} --node {address}")
         } else {
@@ -342,7 +341,8 @@ fn a_formatted_directory_has_its_first_user() {
 #[test]
 fn a_jaas_file_is_found_in_the_heap_options_of_kafka() {
     const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
-    let (mut site, address) = (Site::new(), node_address());
+    let mut site = Site::new();
+    let address = node_address();
     let settings = format!(
         "listeners=SASL_PLAINTEXT://{address}\nlog.dirs=data\nsasl.enabled.mechanisms=PLAIN\n\
          security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.mechanism.inter.broker.protocol=PLAIN\n"
@@ -564,7 +564,8 @@ fn only_a_listed_certificate_speaks_for_other_users() {
             .next()
             .unwrap()
     };
-    let (brokers, controller) = (address("BROKERS://"), address("CONTROLLER://"));
+    let brokers = address("BROKERS://");
+    let controller = address("CONTROLLER://");
     let tls =
         "-X ssl.truststore.location=secure/ca.pem -X ssl.keystore.location=secure/node-1/node.pem";
     let granted = site.run(&format!(

@@ -40,7 +40,8 @@ impl Terminal {
         };
         tcsetwinsize(&screen, size).unwrap();
         let keys = File::from(master);
-        let (mut output, shown) = (keys.try_clone().unwrap(), Arc::new(Mutex::new(Vec::new())));
+        let mut output = keys.try_clone().unwrap();
+        let shown = Arc::new(Mutex::new(Vec::new()));
         let all = shown.clone();
         thread::spawn(move || {
             let mut buffer = [0; 4096];

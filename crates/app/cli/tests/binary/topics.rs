@@ -214,10 +214,8 @@ fn a_topic_is_measured_and_emptied() {
     let dev = Dev::ephemeral();
     dev.run("topic create t _confluent-ksql-x -p 1").ok();
     dev.run("produce t a b c").ok();
-    let (piped, wide) = (
-        dev.run("topic list").text(),
-        dev.run("topic list --wide").text(),
-    );
+    let piped = dev.run("topic list").text();
+    let wide = dev.run("topic list --wide").text();
     assert!(
         piped.contains("REPLICAS\n_confluent") && wide.contains("SIZE\nt "),
         "{piped}{wide}"

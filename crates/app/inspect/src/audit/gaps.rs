@@ -58,11 +58,9 @@ impl Runs {
             .by_id
             .entry(entry.text("run").to_owned())
             .or_insert_with(new_run);
-        let (marker, end, time_ms) = (
-            Marker::parse(entry.text("event")),
-            entry.sequence(),
-            entry.time_ms(),
-        );
+        let marker = Marker::parse(entry.text("event"));
+        let end = entry.sequence();
+        let time_ms = entry.time_ms();
         run.has_stopped |= marker == Some(Marker::Stop);
         let is_repeated = run
             .ranges
@@ -79,7 +77,9 @@ impl Runs {
             return false;
         }
         if let Ok(count @ 1..) = entry.text("over_limit").parse::<i64>() {
-            let (server, kind, time) = (&run.server, entry.text("kind"), time(time_ms));
+            let server = &run.server;
+            let kind = entry.text("kind");
+            let time = time(time_ms);
             let message = format!(
                 "{server} left out {count} of its `{kind}` events before {time}, because there were too many"
             );
@@ -102,9 +102,13 @@ impl Runs {
         let mut gaps = std::mem::take(&mut self.reported);
         for (id, run) in &self.by_id {
             for (before, after) in run.ranges.values().zip(run.ranges.values().skip(1)) {
-                let (server, first, last) = (&run.server, before.end + 1, after.start);
-                let (from_ms, to_ms) = (before.to_ms, after.from_ms);
-                let (from, to) = (time(from_ms), time(to_ms));
+                let server = &run.server;
+                let first = before.end + 1;
+                let last = after.start;
+                let from_ms = before.to_ms;
+                let to_ms = after.from_ms;
+                let from = time(from_ms);
+                let to = time(to_ms);
                 let message = format!(
                     "entries {first} to {last} of {server} are missing between {from} and {to}; its log has them with run={id}"
                 );
@@ -156,7 +160,9 @@ impl Runs {
         let starts = of_server.filter_map(|other| Some(other.ranges.values().next()?.from_ms));
         let restart = starts.filter(|start| *start > last.to_ms).min();
         let to_ms = restart.or((now_ms - last.to_ms > SILENCE_MS).then_some(now_ms))?;
-        let (server, number, time) = (&run.server, last.end, time(last.to_ms));
+        let server = &run.server;
+        let number = last.end;
+        let time = time(last.to_ms);
         let message = format!(
             "{server} went silent after entry {number} at {time}; its log may have more with run={id}"
         );

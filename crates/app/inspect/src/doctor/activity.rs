@@ -120,7 +120,8 @@ impl ClusterState {
         let ends = self
             .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
             .await;
-        let (mut unread, mut readers) = (Vec::new(), Vec::new());
+        let mut unread = Vec::new();
+        let mut readers = Vec::new();
         for (listed, positions) in committed {
             let mut group = GroupLag {
                 id: listed.group_id,
@@ -162,7 +163,8 @@ impl ClusterState {
 
 /// Takes [`REBALANCE_TIME`] if a group is rebalancing.
 pub(super) async fn stuck_groups(admin: &Admin) -> Result<Vec<StuckGroup>, Error> {
-    let (mut rebalancing, mut found) = (Vec::new(), Vec::new());
+    let mut rebalancing = Vec::new();
+    let mut found = Vec::new();
     for listed in admin.list_groups(&GroupFilter::default()).await?.found {
         if listed.state.is_some_and(is_rebalancing) {
             rebalancing.extend(

@@ -39,7 +39,9 @@ const FEATURES: [(&str, &str); 4] = [
 
 pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
     for hanging in &state.hanging_transactions {
-        let (topic, index, offset) = (&hanging.topic, hanging.partition, hanging.start_offset);
+        let topic = &hanging.topic;
+        let index = hanging.partition;
+        let offset = hanging.start_offset;
         let what = format!(
             "has a hanging transaction of producer {}, so consumers with isolation.level=read_committed stop at offset {offset}",
             hanging.producer_id
@@ -63,10 +65,8 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
         };
         let age =
             Duration::from_millis(u64::try_from(state.now_ms.saturating_sub(started)).unwrap_or(0));
-        let (id, minutes) = (
-            word(&transaction.transactional_id),
-            counted(age.as_secs() / 60, "minute"),
-        );
+        let id = word(&transaction.transactional_id);
+        let minutes = counted(age.as_secs() / 60, "minute");
         let partitions = counted(transaction.partitions.len() as u64, "partition");
         let (what, next_step) = match transaction.state {
             _ if age < LONG_TRANSACTION => continue,
@@ -105,7 +105,8 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
 
 pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
     for group in &state.stuck_groups {
-        let (subject, id) = (format!("group `{}`", group.id), word(&group.id));
+        let subject = format!("group `{}`", group.id);
+        let id = word(&group.id);
         if group.state == GroupState::NotReady {
             let next_step = match group.missing_topics.as_slice() {
                 [] => "see the log of the application: it names the topics that are missing or have the wrong number of partitions".to_owned(),
@@ -166,7 +167,8 @@ pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
             .iter()
             .find(|(feature, _)| feature == name)
             .map(|(_, lack)| lack);
-        let (max, off) = (supported.max, lack.filter(|_| level == 0));
+        let max = supported.max;
+        let off = lack.filter(|_| level == 0);
         let what = match off {
             _ if level >= max => continue,
             _ if name == "metadata.version" && level >= NEW_METADATA_VERSION => continue,

@@ -21,11 +21,9 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
         .iter()
         .filter(|group| !group.id.starts_with(dead_letters::GROUP))
     {
-        let (subject, id, owner) = (
-            format!("group `{}`", group.id),
-            word(&group.id),
-            owner(group),
-        );
+        let subject = format!("group `{}`", group.id);
+        let id = word(&group.id);
+        let owner = owner(group);
         let reset = |partitions: &mut dyn Iterator<Item = &client::TopicPartition>,
                      effect: &str| match owner {
             Some(owner) => {

@@ -45,7 +45,8 @@ impl<'a> ReplicaCheck<'a> {
         partition: &'a Partition,
         min_isr: Option<usize>,
     ) {
-        let (in_sync, all) = (partition.isr.len(), partition.replicas.len());
+        let in_sync = partition.isr.len();
+        let all = partition.replicas.len();
         let (problem, what) = if partition.leader.is_none() {
             (
                 Problem::Offline,

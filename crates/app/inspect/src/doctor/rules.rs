@@ -201,11 +201,9 @@ fn replication(
         .iter()
         .map(|partition| partition.replicas.len());
     let Some(replicas) = counts.min() else { return };
-    let (subject, name, brokers) = (
-        format!("topic `{}`", topic.name),
-        word(&topic.name),
-        state.brokers.len(),
-    );
+    let subject = format!("topic `{}`", topic.name);
+    let name = word(&topic.name);
+    let brokers = state.brokers.len();
     let wanted = SAFE_REPLICAS.max(min_isr.unwrap_or(1)).min(brokers);
     let replicate =
         format!("run `mainstem cluster replicate {name} --replication-factor {wanted}`");

@@ -301,7 +301,8 @@ async fn brokers(admin: &Admin) -> Result<Vec<BrokerState>, Error> {
 }
 
 async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
-    let (mut outdated, mut has_newer) = (Vec::new(), false);
+    let mut outdated = Vec::new();
+    let mut has_newer = false;
     for broker in brokers {
         match admin.describe_features(Some(*broker)).await {
             Ok(features) if features.supported.contains_key("transaction.version") => {

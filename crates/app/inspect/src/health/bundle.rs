@@ -74,10 +74,8 @@ async fn section(fetch: Pin<Box<dyn Future<Output = Section> + Send + '_>>) -> V
 
 async fn layout(cluster: &Cluster) -> Section {
     let admin = Admin::new(cluster);
-    let (brokers, topics) = (
-        all_brokers(&admin).await?.brokers,
-        cluster.all_topics().await?,
-    );
+    let brokers = all_brokers(&admin).await?.brokers;
+    let topics = cluster.all_topics().await?;
     let features = admin
         .describe_features(None)
         .await
@@ -86,7 +84,9 @@ async fn layout(cluster: &Cluster) -> Section {
     let ids = |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| node.0));
     let topics = topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|it| {
-            let (leader, replicas, isr) = (it.leader.map(|id| id.0), ids(&it.replicas), ids(&it.isr));
+            let leader = it.leader.map(|id| id.0);
+            let replicas = ids(&it.replicas);
+            let isr = ids(&it.isr);
             json!({ "partition": it.index, "leader": leader, "epoch": it.leader_epoch, "replicas": replicas, "isr": isr })
         });
         (topic.name.to_string(), Value::from_iter(partitions))
@@ -103,10 +103,8 @@ async fn layout(cluster: &Cluster) -> Section {
 }
 
 async fn disks(cluster: &Cluster) -> Section {
-    let (brokers, mut disks) = (
-        Vec::from_iter(cluster.metadata().brokers.keys().copied()),
-        Vec::new(),
-    );
+    let brokers = Vec::from_iter(cluster.metadata().brokers.keys().copied());
+    let mut disks = Vec::new();
     for (broker, dirs) in Admin::new(cluster)
         .describe_log_dirs(&brokers, Some(&[]))
         .await
@@ -114,7 +112,8 @@ async fn disks(cluster: &Cluster) -> Section {
         match dirs {
             Err(error) => disks.push(json!({ "broker": broker.0, "missing": error.to_string() })),
             Ok(dirs) => disks.extend(dirs.iter().map(|dir| {
-                let (total, free) = (dir.total.map(|it| it.0), dir.usable.map(|it| it.0));
+                let total = dir.total.map(|it| it.0);
+                let free = dir.usable.map(|it| it.0);
                 json!({ "broker": broker.0, "path": dir.path, "total_bytes": total, "free_bytes": free })
             })),
         }

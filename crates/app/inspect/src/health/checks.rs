@@ -241,10 +241,8 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
             .flat_map(|status| connectors::problems(status, &groups, now_ms)),
     );
     if let Some(message) = outage {
-        let (what, next_step) = (
-            format!("cannot list its Java connectors: {message}"),
-            "see the log of the Java worker",
-        );
+        let what = format!("cannot list its Java connectors: {message}");
+        let next_step = "see the log of the Java worker";
         problems.push(Problem::new(
             Part::Connectors,
             Severity::Broken,
@@ -344,7 +342,8 @@ fn not_ready(server: &Server, reason: &str) -> Problem {
 }
 
 fn missing_address(part: Part, group: &GroupListing) -> Option<Problem> {
-    let (id, is_of_servers) = (&group.group_id, members::part_of(group) == Some(part));
+    let id = &group.group_id;
+    let is_of_servers = members::part_of(group) == Some(part);
     let option = match part {
         Part::Connectors if is_of_servers || id.starts_with(SINK_PREFIX) => "--connect",
         Part::Queries if id.starts_with(SQL_PREFIX) => "--sql",

@@ -89,7 +89,9 @@ fn warnings(task: &Value) -> impl Iterator<Item = (Severity, &str)> {
 
 pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> Vec<Problem> {
     let name = status["name"].as_str().unwrap_or_default();
-    let (subject, name, tasks) = (format!("connector `{name}`"), word(name), tasks(status));
+    let subject = format!("connector `{name}`");
+    let name = word(name);
+    let tasks = tasks(status);
     let mut problems: Vec<Problem> = Vec::new();
     let mut add = |severity, what: &str, next_step: &str| {
         // The tasks of a connector often have the same problem.
@@ -152,10 +154,8 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
 
 /// Returns what keeps a connector or a task from working, and the next step.
 fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, String, String)> {
-    let (trace, worker) = (
-        task["trace"].as_str(),
-        task["worker_id"].as_str().unwrap_or_default(),
-    );
+    let trace = task["trace"].as_str();
+    let worker = task["worker_id"].as_str().unwrap_or_default();
     let awaited = || Some(format!("waits for {}", task["waits_for"].as_str()?));
     let reason = trace
         .map(trace_summary)

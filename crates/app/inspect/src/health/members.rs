@@ -36,7 +36,8 @@ impl ServerGroup {
             .ok();
         }
         let member: Value = serde_json::from_slice(metadata).ok()?;
-        let (host, port) = (member["host"].as_str()?, member["port"].as_u64()?);
+        let host = member["host"].as_str()?;
+        let port = member["port"].as_u64()?;
         let host = if host.contains(':') && !host.starts_with('[') {
             format!("[{host}]")
         } else {

@@ -15,7 +15,8 @@ pub(super) fn server_fault(health: &Value) -> Option<&'static str> {
 /// `query` is an entry of `SHOW QUERIES`.
 pub(super) fn problems(query: &Value, now_ms: i64) -> Vec<Problem> {
     let id = query["id"].as_str().unwrap_or_default();
-    let (subject, mut problems) = (format!("query `{id}`"), Vec::new());
+    let subject = format!("query `{id}`");
+    let mut problems = Vec::new();
     let mut add = |severity, what: &str, next_step: &str| {
         problems.push(Problem::new(
             Part::Queries,

@@ -184,7 +184,8 @@ pub(super) fn time_until_overdue(checks: &[CheckState], now: Instant) -> Option<
 }
 
 pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
-    let (mut report, mut all) = (Report::default(), Vec::new());
+    let mut report = Report::default();
+    let mut all = Vec::new();
     for check in checks.iter().filter(|check| check.is_present) {
         let doubt = check.doubt(now);
         let is_stale = doubt.is_some();

@@ -46,8 +46,10 @@ impl<'a> Runner<'a> {
         options: Options,
         listener: Listener<'a>,
     ) -> Self {
-        let (total, reasons) = (Progress::default(), BTreeSet::new());
-        let (interval, latency) = (MIN_INTERVAL, Duration::ZERO);
+        let total = Progress::default();
+        let reasons = BTreeSet::new();
+        let interval = MIN_INTERVAL;
+        let latency = Duration::ZERO;
         Self {
             observer,
             goal,
@@ -186,7 +188,8 @@ impl<'a> Runner<'a> {
             }
             self.wait(reasons).await;
         }
-        let (total, done) = (&mut self.total, execution.progress());
+        let total = &mut self.total;
+        let done = execution.progress();
         total.moves += done.moves;
         total.completed += done.completed;
         total.skipped += done.skipped;

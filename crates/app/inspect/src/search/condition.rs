@@ -155,7 +155,9 @@ impl Condition {
         subject: &Subject<'_>,
         decode_other: &mut dyn FnMut() -> Option<[Option<Field<'a>>; 2]>,
     ) -> bool {
-        let (documents, mut misfit, mut other) = (Documents::new(subject), None, None);
+        let documents = Documents::new(subject);
+        let mut misfit = None;
+        let mut other = None;
         let result = self.root.evaluate(&mut |index| {
             let part = &mut self.parts[index];
             let mut outcome = part.evaluate(&documents, &mut self.scratch);
@@ -282,7 +284,8 @@ fn split(expression: &Expression, parts: &mut Vec<Part>) -> Result<Logic> {
 
 impl Part {
     fn new(original: &Expression) -> Result<Self> {
-        let (mut references, mut unknown) = (Vec::<Reference>::new(), None);
+        let mut references = Vec::<Reference>::new();
+        let mut unknown = None;
         let expression = original.rewrite(&mut |part| {
             if let Expression::Call(call) = part {
                 unknown = unknown

@@ -31,7 +31,8 @@ fn slow() -> Options {
 
 /// Runs an operation until its first reassignment runs, and drops it.
 async fn interrupt(nodes: &Nodes, operation: Operation) {
-    let (proposal, mut listener) = (nodes.propose(operation, slow()).await.unwrap(), drop);
+    let proposal = nodes.propose(operation, slow()).await.unwrap();
+    let mut listener = drop;
     tokio::select! {
         ended = proposal.execute(&mut listener) => panic!("the throttle has not held the moves back: {ended:?}"),
         _ = nodes.until("a move runs", Cluster::is_reassigning) => {}

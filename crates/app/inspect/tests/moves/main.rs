@@ -39,7 +39,8 @@ impl Nodes {
             ("replica.fetch.wait.max.ms", "50"),
             ("mainstem.durability", "os"),
         ];
-        let (listeners, id) = (format!("CONTROLLER://{address}"), CONTROLLER.to_string());
+        let listeners = format!("CONTROLLER://{address}");
+        let id = CONTROLLER.to_string();
         let own = [
             ("node.id", &*id),
             ("process.roles", "controller"),
@@ -122,10 +123,8 @@ impl Nodes {
     }
 
     async fn write(&self, topic: &str, partitions: usize, bytes: usize) {
-        let (producer, value) = (
-            Producer::new(self.admin.cluster(), producer::Config::default()),
-            vec![b'x'; bytes],
-        );
+        let producer = Producer::new(self.admin.cluster(), producer::Config::default());
+        let value = vec![b'x'; bytes];
         for partition in (0..).take(partitions) {
             let record = producer::Record {
                 topic,
@@ -179,13 +178,11 @@ impl Nodes {
 
     /// Waits until the topic `t` and broker 1 have so many settings of their own about throttles.
     async fn until_throttles(&self, expected: usize) {
-        let (resources, deadline) = (
-            [
-                Resource::Topic("t".to_owned()),
-                Resource::Broker("1".to_owned()),
-            ],
-            Instant::now() + TIMEOUT,
-        );
+        let resources = [
+            Resource::Topic("t".to_owned()),
+            Resource::Broker("1".to_owned()),
+        ];
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let described = self
                 .admin

@@ -139,7 +139,8 @@ impl LineReader {
             Some(at) => Ok((Some(&rest[..at]), &rest[at + separator.len()..])),
             None if self.ignore_errors => Ok((None, rest)),
             None => {
-                let (number, line) = (self.line, String::from_utf8_lossy(line));
+                let number = self.line;
+                let line = String::from_utf8_lossy(line);
                 Err(format!(
                     "No {called} found on line number {number}: '{line}'"
                 ))
@@ -164,12 +165,14 @@ impl LineReader {
                     value: None,
                 });
             }
-            let (number, pair) = (self.line, String::from_utf8_lossy(pair));
+            let number = self.line;
+            let pair = String::from_utf8_lossy(pair);
             return Err(format!(
                 "No header key separator found in pair '{pair}' on line number {number}"
             ));
         };
-        let (key, value) = (&pair[..at], &pair[at + self.within_header.len()..]);
+        let key = &pair[..at];
+        let value = &pair[at + self.within_header.len()..];
         if self.is_null(key) {
             let marker = self.null_marker.as_deref().unwrap_or_default();
             return Err(format!(
@@ -223,8 +226,10 @@ mod tests {
 
     #[test]
     fn records_are_read_from_lines() {
-        let (key, headers) = (("parse.key", "true"), ("parse.headers", "TRUE"));
-        let (ignore, null) = (("ignore.error", "true"), ("null.marker", "N"));
+        let key = ("parse.key", "true");
+        let headers = ("parse.headers", "TRUE");
+        let ignore = ("ignore.error", "true");
+        let null = ("null.marker", "N");
         for (properties, line, expected) in [
             (&[][..], "a\tb", Ok("-|a\tb|")),
             (&[key], "a\tb", Ok("a|b|")),

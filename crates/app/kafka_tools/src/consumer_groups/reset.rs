@@ -182,7 +182,8 @@ pub(crate) async fn existing_partitions(
     wanted: &Partitions,
 ) -> Result<(Partitions, Partitions), Error> {
     let topics: BTreeSet<&str> = wanted.iter().map(|at| &*at.topic).collect_set();
-    let (mut existing_partitions, mut leaderless) = (Partitions::new(), Partitions::new());
+    let mut existing_partitions = Partitions::new();
+    let mut leaderless = Partitions::new();
     for name in topics {
         let topic = admin.describe_topic(name).await?;
         for partition in &topic.partitions {
@@ -349,7 +350,8 @@ async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop>
     .await?;
     let mut kept = NewOffsets::new();
     for (at, offset) in wanted {
-        let (first, last) = (earliest[&at], latest[&at]);
+        let first = earliest[&at];
+        let last = latest[&at];
         let bounded = if offset > last {
             last
         } else {

@@ -70,7 +70,8 @@ impl Stats {
         elapsed_ms: i64,
         joined_ms: i64,
     ) -> String {
-        let (megabytes, records) = (megabytes(self.all.bytes), self.all.records as f64);
+        let megabytes = megabytes(self.all.bytes);
+        let records = self.all.records as f64;
         let fetching_ms = elapsed_ms - joined_ms;
         let [all, fetching] = [elapsed_ms, fetching_ms].map(|ms| ms as f64 / 1000.0);
         format!(
@@ -97,7 +98,8 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn line(&self, time: &str, joined_ms: i64) -> String {
-        let (part, records) = (megabytes(self.part.bytes), self.part.records as f64);
+        let part = megabytes(self.part.bytes);
+        let records = self.part.records as f64;
         let elapsed = self.elapsed_ms as f64 / 1000.0;
         let fetching_ms = self.elapsed_ms - joined_ms;
         let fetching = fetching_ms as f64 / 1000.0;

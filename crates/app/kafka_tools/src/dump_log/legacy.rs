@@ -131,7 +131,8 @@ impl Message {
         let Ok(size) = usize::try_from(self.size(at)?) else {
             return Ok(None);
         };
-        let (start, end) = (at + 4, (at + 4).saturating_add(size));
+        let start = at + 4;
+        let end = (at + 4).saturating_add(size);
         self.bytes
             .get(start..end)
             .map(Some)
@@ -139,7 +140,8 @@ impl Message {
     }
 
     fn ends(&self, wanted: usize) -> String {
-        let (len, offset) = (self.bytes.len(), self.offset);
+        let len = self.bytes.len();
+        let offset = self.offset;
         format!("the message at offset {offset} has {len} bytes, of {wanted} that it speaks of")
     }
 
@@ -250,7 +252,8 @@ impl Iterator for WrappedMessages {
         if self.0.len() < LOG_OVERHEAD {
             return None;
         }
-        let (offset, size) = (self.0.get_i64(), self.0.get_i32());
+        let offset = self.0.get_i64();
+        let size = self.0.get_i32();
         let size = usize::try_from(size).unwrap_or(0);
         if size < MIN_LEN {
             return Some(Message::parse(offset, Bytes::new()));
@@ -321,11 +324,9 @@ mod tests {
 
     #[test]
     fn fields_stand_where_the_format_says() {
-        let (v0, create, append) = (
-            TimestampType::None,
-            TimestampType::CreateTime,
-            TimestampType::LogAppendTime,
-        );
+        let v0 = TimestampType::None;
+        let create = TimestampType::CreateTime;
+        let append = TimestampType::LogAppendTime;
         for (magic, attributes, key, value, kind, timestamp) in [
             (0, 0, None, Some(&b"v"[..]), v0, -1),
             (0, LOG_APPEND_TIME, Some(&b""[..]), None, v0, -1),
@@ -354,7 +355,8 @@ mod tests {
                 |offset, timestamp| entry(offset, &message(magic, 0, timestamp, None, Some(b"v")));
             [each(first, 5), each(first + 2, 6)].concat()
         };
-        let (gzip, lz4) = (Compression::Gzip, Compression::Lz4);
+        let gzip = Compression::Gzip;
+        let lz4 = Compression::Lz4;
         for (magic, attributes, offset, compression, inner, expected) in [
             (0, 0, 12, gzip, inner(0, 10), [(10, -1), (12, -1)]),
             (1, 0, 12, gzip, inner(1, 0), [(10, 5), (12, 6)]),

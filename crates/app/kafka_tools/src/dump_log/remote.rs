@@ -45,7 +45,8 @@ pub(crate) fn show(value: Option<&[u8]>) -> Result<String, String> {
 }
 
 fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
-    let (start, end) = (record.start_offset, record.end_offset);
+    let start = record.start_offset;
+    let end = record.end_offset;
     if start < 0 {
         return Err(format!(
             "Unexpected start offset = {start}. StartOffset for a remote segment cannot be negative"

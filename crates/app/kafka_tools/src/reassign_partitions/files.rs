@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads the file of `--topics-to-move-json-file`.
 pub(super) fn topics(text: &str) -> Result<BTreeSet<String>, Stop> {
-    let (mut topics, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    let mut topics = BTreeSet::new();
+    let mut twice = BTreeSet::new();
     for entry in entries(text, "topics")? {
         let name = entry.get("topic").and_then(Value::as_str);
         let name =
@@ -41,7 +42,8 @@ pub(super) fn whole_assignment(text: &str) -> Result<Assignment, Stop> {
         return Err(Stop::failed("Partition replica list cannot be empty"));
     }
     let mut found = BTreeMap::new();
-    let (mut twice, mut repeated) = (BTreeSet::new(), Vec::new());
+    let mut twice = BTreeSet::new();
+    let mut repeated = Vec::new();
     for (at, replicas) in list {
         let again = replicas
             .iter()
@@ -127,7 +129,8 @@ fn partition(entry: &Value) -> Result<(TopicPartition, Vec<NodeId>), Stop> {
         .as_array()
         .ok_or_else(|| Stop::Failed(format!("Expected JSON array, received {directories}")))?;
     if directories.len() != replicas.len() {
-        let (replicas, directories) = (join(replicas, ", "), join(directories, ", "));
+        let replicas = join(replicas, ", ");
+        let directories = join(directories, ", ");
         return Err(Stop::Failed(format!(
             "Size of replicas list [{replicas}] is different from size of log dirs list [{directories}] for partition {at}"
         )));

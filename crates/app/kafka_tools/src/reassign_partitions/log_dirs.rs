@@ -29,8 +29,8 @@ pub(super) async fn start(
         for (replica, result) in by_broker(admin.alter_replica_log_dirs(&pending).await) {
             match result {
                 Ok(()) => {
-                    let (path, PartitionReplica { partition, broker }) =
-                        (pending.remove(&replica).unwrap_or_default(), replica);
+                    let path = pending.remove(&replica).unwrap_or_default();
+                    let PartitionReplica { partition, broker } = replica;
                     // Kafka's tool ends the line with a space.
                     writeln!(
                         out,
@@ -51,12 +51,10 @@ pub(super) async fn start(
             return Ok(());
         }
         if began.elapsed() >= timeout {
-            let (plural, names) = (
-                plural(pending.len()),
-                join(
-                    by_broker(pending).iter().map(|(replica, _)| name(replica)),
-                    ",",
-                ),
+            let plural = plural(pending.len());
+            let names = join(
+                by_broker(pending).iter().map(|(replica, _)| name(replica)),
+                ",",
             );
             return Err(Stop::Failed(format!(
                 "Timed out before log directory move{plural} could be started for: {names}"

@@ -63,7 +63,8 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
         });
     }
     let none = || vec![0; brokers.len()];
-    let (mut replicas, mut leaders) = (none(), none());
+    let mut replicas = none();
+    let mut leaders = none();
     for partition in topics.values().flatten() {
         partition
             .replicas

@@ -106,7 +106,8 @@ pub(super) async fn clear(admin: &Admin, out: &mut impl Write, target: &Assignme
     };
     let brokers = live_brokers(admin).await?;
     let topics: BTreeSet<&str> = target.keys().map(|at| &*at.topic).collect_set();
-    let (count, list) = (brokers.len(), join(&brokers, ","));
+    let count = brokers.len();
+    let list = join(&brokers, ",");
     writeln!(
         out,
         "Clearing broker-level throttles on broker{} {list}",

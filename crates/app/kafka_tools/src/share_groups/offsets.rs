@@ -167,10 +167,8 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
             ))?,
         }
     }
-    let (out, width) = (
-        &mut ForPeople::stdout(),
-        width(15, results.keys().map(String::as_str)),
-    );
+    let out = &mut ForPeople::stdout();
+    let width = width(15, results.keys().map(String::as_str));
     write!(out, "\n{:width$} STATUS", "TOPIC")?;
     for (topic, result) in &results {
         match result {

@@ -94,7 +94,8 @@ fn leave(folder: &Path, records: &[Record], voters: Option<&Voters>) -> io::Resu
 
 /// Returns the directories that are formatted for this server, and the unformatted ones.
 fn sort(server: &ServerConfig, cluster_id: &str) -> Result<(Vec<PathBuf>, Vec<PathBuf>), Stop> {
-    let (mut formatted, mut empty) = (Vec::new(), Vec::new());
+    let mut formatted = Vec::new();
+    let mut empty = Vec::new();
     let node = server.node.node_id.to_string();
     for folder in folders(server) {
         let Some(meta) = meta(&folder).map_err(Stop::Failed)? else {

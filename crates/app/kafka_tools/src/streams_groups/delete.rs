@@ -17,7 +17,9 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
     let states: BTreeMap<String, Option<GroupState>> = listed
         .map(|group| (group.group_id, group.state))
         .collect_map();
-    let (mut empty, mut failed, mut topics) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    let mut empty = Vec::new();
+    let mut failed = BTreeMap::new();
+    let mut topics = BTreeMap::new();
     for group in groups.into_iter().collect_set() {
         if let Some(reason) = obstacle(&group, states.get(&group).copied()) {
             failed.insert(group, reason);
@@ -79,7 +81,8 @@ fn obstacle(group: &str, state: Option<Option<GroupState>>) -> Option<String> {
 }
 
 fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Result<()> {
-    let (out, names) = (&mut ForPeople::stdout(), join(deleted, "', '"));
+    let out = &mut ForPeople::stdout();
+    let names = join(deleted, "', '");
     if failed.is_empty() {
         return writeln!(
             out,
@@ -113,7 +116,8 @@ pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTr
             .iter()
             .chain(&part.state_changelog_topics)
     });
-    let (id, mut own) = (&group.group_id, BTreeSet::new());
+    let id = &group.group_id;
+    let mut own = BTreeSet::new();
     for topic in named
         .map(|topic| &topic.name)
         .filter(|topic| !inputs.contains(topic))

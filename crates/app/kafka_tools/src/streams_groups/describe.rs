@@ -23,7 +23,8 @@ use std::{
 use terminal::ForPeople;
 
 pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String]) -> Outcome {
-    let (verbose, mut outcome) = (args.has("verbose"), Ok(()));
+    let verbose = args.has("verbose");
+    let mut outcome = Ok(());
     for group in groups {
         let group = description(admin, group)
             .await
@@ -94,10 +95,8 @@ fn print_members(group: &StreamsGroupDescription, verbose: bool) -> io::Result<(
     let column = |cell: fn(&StreamsMember) -> &str| width(15, group.members.iter().map(cell));
     let id_width = width(15, [group.group_id.as_str()]);
     let member_width = column(|member| &member.member_id);
-    let (process_width, client_width) = (
-        column(|member| &member.process_id),
-        column(|member| &member.client_id),
-    );
+    let process_width = column(|member| &member.process_id);
+    let client_width = column(|member| &member.client_id);
     let out = &mut ForPeople::stdout();
     let mut line = |[id, member, process, client, tasks]: [&str; 5], details: [&str; 4]| {
         let [target_epoch, topology_epoch, protocol, epoch] = details;
@@ -205,10 +204,8 @@ async fn print_offsets(admin: &Admin, group: &StreamsGroupDescription, verbose: 
     let starts = listed(admin, partitions.clone(), OffsetSpec::Earliest).await?;
     let ends = listed(admin, partitions, OffsetSpec::Latest).await?;
     let committed = admin.group_offsets(&group.group_id).await?;
-    let (id_width, topic_width) = (
-        width(15, [group.group_id.as_str()]),
-        width(15, ends.keys().map(|at| &*at.topic)),
-    );
+    let id_width = width(15, [group.group_id.as_str()]);
+    let topic_width = width(15, ends.keys().map(|at| &*at.topic));
     let out = &mut ForPeople::stdout();
     let mut line = |[id, topic, partition, current, epoch, end, lag]: [&str; 7]| {
         write!(out, "{id:id_width$} {topic:topic_width$} {partition:10} ")?;

@@ -85,7 +85,8 @@ fn format_node(node: &Node, all: &[&Node]) -> String {
         .iter()
         .filter(|other| other.successors.contains(&node.name));
     let before = or_none(&before.map(|other| other.name.clone()).collect::<Vec<_>>());
-    let (name, after) = (&node.name, or_none(&node.successors));
+    let name = &node.name;
+    let after = or_none(&node.successors);
     match node.node_type {
         SOURCE => format!(
             "Source: {name} (topics: [{}])\n      --> {after}",

@@ -36,7 +36,8 @@ pub fn pages() -> Vec<(String, String)> {
     );
     let mut pages = Vec::new();
     for plugin in super::catalogue().connectors {
-        let (class, definition) = (&plugin.connector.class, &plugin.connector.definition);
+        let class = &plugin.connector.class;
+        let definition = &plugin.connector.definition;
         let (package, name) = class.rsplit_once('.').unwrap_or(("", class));
         // Of two classes with one short name, that name means the first.
         let is_taken = pages.iter().any(|(file, _)| *file == format!("{name}.md"));

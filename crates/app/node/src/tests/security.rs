@@ -95,11 +95,9 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        let (mut node, folder, mut http) = (
-            Node::default(),
-            tempfile::tempdir().unwrap(),
-            web::Client::new(),
-        );
+        let mut node = Node::default();
+        let folder = tempfile::tempdir().unwrap();
+        let mut http = web::Client::new();
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
         fs::write(
             folder.path().join("key.pem"),
@@ -151,7 +149,8 @@ impl Fixture {
 
     /// Returns the settings of a server with `https` on a free port. `{folder}` in `more` stands for the folder.
     fn settings(&self, more: &str) -> Properties {
-        let (bootstrap, port) = (&self.bootstrap, testkit::free_port());
+        let bootstrap = &self.bootstrap;
+        let port = testkit::free_port();
         let more = more.replace("{folder}", self.folder.path().to_str().unwrap());
         let text = format!(
             "{}\nlisteners=https://127.0.0.1:{port}\n{more}",
@@ -264,10 +263,8 @@ impl Fixture {
                 .split('/')
                 .map(|part| if part.starts_with('{') { "0" } else { part })
                 .collect();
-            let (call, name) = (
-                format!("{} {}", route.method, parts.join("/")),
-                format!("{} {}", route.method, route.path),
-            );
+            let call = format!("{} {}", route.method, parts.join("/"));
+            let name = format!("{} {}", route.method, route.path);
             let found = [
                 self.status(server, "", &call).await,
                 self.status(server, "nobody", &call).await,

@@ -169,11 +169,9 @@ fn only_what_kafkas_clients_retry_is_asked_again() {
 
 #[test]
 fn what_goes_to_one_broker_goes_together() {
-    let (any, one, two) = (
-        Destination::Any,
-        Destination::Broker(NodeId(1)),
-        Destination::Broker(NodeId(2)),
-    );
+    let any = Destination::Any;
+    let one = Destination::Broker(NodeId(1));
+    let two = Destination::Broker(NodeId(2));
     let routed = vec![("a", two), ("b", one), ("c", two), ("d", any), ("e", two)];
     let expected = [
         (any, vec!["d"]),

@@ -65,7 +65,8 @@ impl Scripted {
     fn respond(&self, broker: i32, frame: Vec<u8>) -> Vec<u8> {
         let mut reader = Reader::new(Bytes::from(frame));
         let (key, header) = read_request_header(&mut reader).unwrap();
-        let (version, id) = (header.request_api_version, header.correlation_id);
+        let version = header.request_api_version;
+        let id = header.correlation_id;
         match key {
             ApiKey::ApiVersions => {
                 let api_keys = VERSIONS.map(|(key, last)| ApiVersion {

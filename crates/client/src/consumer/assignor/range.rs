@@ -66,10 +66,8 @@ fn match_racks(shares: &mut [Share<'_>], plan: &mut Plan) {
 /// each nearby.
 fn match_co_partitioned(shares: &mut [&mut Share<'_>], plan: &mut Plan) {
     let [first, ..] = shares else { return };
-    let (partitions, mut open) = (
-        first.partitions.len(),
-        (0..first.consumers.len()).collect::<Vec<_>>(),
-    );
+    let partitions = first.partitions.len();
+    let mut open = (0..first.consumers.len()).collect::<Vec<_>>();
     for partition in 0..partitions {
         let suits = |share: &&mut Share<'_>, consumer: usize| {
             share.due(consumer) > 0
@@ -151,7 +149,8 @@ impl<'a> Share<'a> {
         plan: &mut Plan,
     ) {
         let mut due = self.due(consumer);
-        let (member, partitions) = (self.consumers[consumer].member, self.partitions);
+        let member = self.consumers[consumer].member;
+        let partitions = self.partitions;
         let taken = self.unassigned.extract_if(.., |partition| {
             let takes = due > 0 && suits(member, &partitions[*partition]);
             due -= usize::from(takes);

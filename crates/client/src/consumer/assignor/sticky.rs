@@ -90,7 +90,8 @@ pub(super) fn assign(
 
 impl<'a> Group<'a> {
     fn new(members: &'a [&'a Member], subscribed: &SubscribedTopics<'a>) -> Self {
-        let (mut topics, mut partitions) = (Vec::new(), Vec::new());
+        let mut topics = Vec::new();
+        let mut partitions = Vec::new();
         for (topic, (&name, &all)) in subscribed.iter().enumerate() {
             let first = partitions.len();
             let numbered = all.iter().enumerate();

@@ -211,10 +211,8 @@ fn subscribe(consumer: &mut Consumer) -> watch::Sender<MemberStatus> {
         ..MemberStatus::default()
     });
     let polled = LastPoll::new(Instant::now());
-    let (desired_state, member) = (
-        watch::Sender::new(DesiredState::default()),
-        tokio::spawn(async {}),
-    );
+    let desired_state = watch::Sender::new(DesiredState::default());
+    let member = tokio::spawn(async {});
     let mut state = consumer.state();
     let group = state.group.as_mut().unwrap();
     group.link = Some(Link {
@@ -231,7 +229,8 @@ fn subscribe(consumer: &mut Consumer) -> watch::Sender<MemberStatus> {
 
 /// How often a call is woken while the others of this thread get the processor a thousand times.
 async fn wakes<T: Send>(call: impl Future<Output = T> + Send + 'static) -> usize {
-    let (count, mut call) = (Arc::new(AtomicUsize::new(0)), Box::pin(call));
+    let count = Arc::new(AtomicUsize::new(0));
+    let mut call = Box::pin(call);
     let counted = count.clone();
     tokio::spawn(poll_fn(move |context| {
         counted.fetch_add(1, Ordering::Relaxed);

@@ -239,7 +239,8 @@ async fn coordinator_and(
     }));
     let serves = script.clone();
     let address: Address = fake::listen("127.0.0.1", move |socket| {
-        let (script, port) = (serves.clone(), socket.local_addr().unwrap().port());
+        let script = serves.clone();
+        let port = socket.local_addr().unwrap().port();
         fake::converse(socket, move |requested| {
             script.lock().unwrap().respond(port, requested)
         })

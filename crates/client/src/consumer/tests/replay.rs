@@ -14,7 +14,8 @@ fn compacted() -> Bytes {
 
 /// The end of a transaction, at offset 10.
 fn marker() -> Bytes {
-    let (id, epoch) = (ProducerId(1), ProducerEpoch(0));
+    let id = ProducerId(1);
+    let epoch = ProducerEpoch(0);
     let mut builder = BatchBuilder::new(Compression::None)
         .base_offset(Offset(10))
         .producer(id, epoch, -1)
@@ -65,7 +66,8 @@ fn check(ends: &[i64], expected: &[i64], position: i64) {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let (mut replay, mut offsets) = (replay(ends).await, Vec::new());
+        let mut replay = replay(ends).await;
+        let mut offsets = Vec::new();
         let caught_up = replay.catch_up(|record| offsets.push(record.offset));
         tokio::time::timeout(Duration::from_secs(30), caught_up)
             .await

@@ -148,7 +148,8 @@ impl Accumulator {
         let Some(deadline) = now.checked_sub(after) else {
             return;
         };
-        let (mut waiting, mut flying) = (Vec::new(), Vec::new());
+        let mut waiting = Vec::new();
+        let mut flying = Vec::new();
         self.each_busy_queue(|queue| {
             if queue.oldest().is_some_and(|created| created <= deadline) {
                 let last = queue.last_error.clone();
@@ -225,7 +226,8 @@ impl Accumulator {
     pub(super) fn end(&mut self, batch: Batch, outcome: Result<Ack, Error>) {
         self.memory.give_back(batch.size());
         let error = outcome.as_ref().err().cloned();
-        let (records, bytes) = (count_of(&batch), batch.size() as u64);
+        let records = count_of(&batch);
+        let bytes = batch.size() as u64;
         // A batch that had expired in flight has failed for its callers, whatever the broker says.
         let is_news = batch.complete(outcome);
         if error.is_none() && is_news {

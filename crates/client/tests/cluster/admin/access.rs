@@ -86,7 +86,8 @@ async fn entries_are_created_found_and_deleted() {
 async fn passwords_are_set_seen_and_deleted() {
     let (_, admin) = admin().await;
     let [alice, bob] = ["alice", "bob"].map(environment::unique);
-    let (small, large) = (ScramMechanism::ScramSha256, ScramMechanism::ScramSha512);
+    let small = ScramMechanism::ScramSha256;
+    let large = ScramMechanism::ScramSha512;
     let set = |user: &str, mechanism, iterations| ScramChange {
         user: user.to_owned(),
         mechanism,

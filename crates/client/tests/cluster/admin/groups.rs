@@ -90,7 +90,8 @@ async fn offsets_are_set_read_and_forgotten() {
         basics::topic(&cluster, "two").await,
     ];
     let at = |topic: &str| TopicPartition::new(topic, 0);
-    let (group, other) = (environment::unique("group"), environment::unique("other"));
+    let group = environment::unique("group");
+    let other = environment::unique("other");
     let offsets: BTreeMap<_, _> = [(at(&one), committed(3)), (at(&two), committed(5))].into();
     admin
         .alter_group_offsets(&group, &offsets)
@@ -150,7 +151,8 @@ async fn offsets_are_set_read_and_forgotten() {
 async fn groups_are_listed_by_state_type_and_protocol() {
     let (cluster, admin) = admin().await;
     let topic = basics::topic(&cluster, "listed").await;
-    let (stable, empty) = (environment::unique("stable"), environment::unique("empty"));
+    let stable = environment::unique("stable");
+    let empty = environment::unique("empty");
     join(&cluster, &stable, &topic).await;
     let offsets = [(TopicPartition::new(topic.as_str(), 0), committed(1))].into();
     admin
@@ -201,10 +203,8 @@ async fn a_classic_group_is_described_and_emptied() {
     let (cluster, admin) = admin().await;
     let topic = basics::topic(&cluster, "classic").await;
     let at = TopicPartition::new(topic.as_str(), 0);
-    let (group, missing) = (
-        environment::unique("classic"),
-        environment::unique("missing"),
-    );
+    let group = environment::unique("classic");
+    let missing = environment::unique("missing");
     let (_connection, member) = join(&cluster, &group, &topic).await;
 
     let options = DescribeGroupsOptions {

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 async fn quotas_are_set_found_and_removed() {
     let (_, admin) = admin().await;
     let [user, client] = ["user", "client"].map(environment::unique);
-    let (of_user, of_client) = (QuotaEntityType::User, QuotaEntityType::ClientId);
+    let of_user = QuotaEntityType::User;
+    let of_client = QuotaEntityType::ClientId;
     let alone = QuotaEntity([(of_user, Some(user.clone()))].into());
     let both = QuotaEntity([(of_user, Some(user.clone())), (of_client, None)].into());
     assert_eq!(

@@ -24,7 +24,8 @@ fn new_topic(name: &str, partitions: i32) -> NewTopic {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn topics_are_created_each_apart() {
     let (_, admin) = admin().await;
-    let (one, two) = (environment::unique("one"), environment::unique("two"));
+    let one = environment::unique("one");
+    let two = environment::unique("two");
     let mut configured = new_topic(&one, 2);
     configured.configs = vec![("retention.ms".to_owned(), "1000".to_owned())];
     let asked = [
@@ -237,12 +238,11 @@ async fn records_are_deleted_and_offsets_listed() {
     let (cluster, admin) = admin().await;
     let topic = basics::topic(&cluster, "records").await;
     basics::send(&cluster, producer::Config::default(), &topic, 10).await;
-    let (at, beyond) = (
-        TopicPartition::new(topic.as_str(), 0),
-        TopicPartition::new(topic.as_str(), 1),
-    );
+    let at = TopicPartition::new(topic.as_str(), 0);
+    let beyond = TopicPartition::new(topic.as_str(), 1);
     let listed = |spec| {
-        let (admin, at) = (admin.clone(), at.clone());
+        let admin = admin.clone();
+        let at = at.clone();
         async move {
             let asked = [(at, spec)].into();
             admin

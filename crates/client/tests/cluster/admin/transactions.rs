@@ -131,7 +131,8 @@ async fn write(
 async fn an_open_transaction_is_listed_described_and_ended() {
     let (cluster, admin) = admin().await;
     let at = TopicPartition::new(basics::topic(&cluster, "txn").await, 0);
-    let (id, missing) = (environment::unique("txn"), environment::unique("missing"));
+    let id = environment::unique("txn");
+    let missing = environment::unique("missing");
     let open = begin(&cluster, &id, &at).await;
 
     let filter = TransactionFilter {

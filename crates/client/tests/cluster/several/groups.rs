@@ -48,7 +48,8 @@ async fn coordinator_ends(cluster: Cluster, protocol: GroupProtocol, end: impl A
     let victim = Admin::new(&cluster).find_coordinator(&group).await.unwrap();
     end(victim).await;
     let filling = {
-        let (cluster, topic) = (cluster.clone(), topic.clone());
+        let cluster = cluster.clone();
+        let topic = topic.clone();
         tokio::spawn(async move { fill(&cluster, &topic, PARTITIONS, 100..200).await })
     };
     read.extend(poll_until(&mut [&mut first, &mut second], |_, read| read.len() >= 100).await);
@@ -117,7 +118,9 @@ async fn member_vanishes(protocol: GroupProtocol) {
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     {
-        let (config, topic, brief) = (config(), topic.clone(), brief());
+        let config = config();
+        let topic = topic.clone();
+        let brief = brief();
         runtime.spawn(async move {
             let cluster = Cluster::connect(config).await.unwrap();
             let mut member = Consumer::new(&cluster, brief);

@@ -31,7 +31,8 @@ impl Protocol for Count {
 
 /// Lets all members go on until each was told last that there are all of them.
 async fn all_know(members: &mut [&mut Member<Count>]) {
-    let (began, expected) = (Instant::now(), members.len().to_string());
+    let began = Instant::now();
+    let expected = members.len().to_string();
     let mut know = vec![false; members.len()];
     while know.contains(&false) {
         assert!(began.elapsed() < LIMIT, "{know:?}");
@@ -58,7 +59,8 @@ async fn a_group_of_any_kind_outlives_its_coordinator() {
         ..Config::new(&group)
     };
     let join = || Member::join(&cluster, config.clone(), Count);
-    let (mut first, mut second) = (join(), join());
+    let mut first = join();
+    let mut second = join();
     all_know(&mut [&mut first, &mut second]).await;
     kill(Admin::new(&cluster).find_coordinator(&group).await.unwrap()).await;
     let mut third = join();
@@ -71,7 +73,8 @@ async fn a_group_of_any_kind_outlives_its_coordinator() {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_streams_group_outlives_its_coordinator() {
     let cluster = cluster().await;
-    let (group, source) = (unique("streams"), unique("words"));
+    let group = unique("streams");
+    let source = unique("words");
     streams::create(&cluster, &source, 4).await;
     let topology = streams::topology(&source, &format!("{group}-changelog"));
     let join = || StreamsMember::join(&cluster, StreamsConfig::new(&group, topology.clone()));

@@ -43,7 +43,9 @@ impl Stream {
         let producer = Producer::new(cluster, config);
         let stop = Arc::new(AtomicBool::new(false));
         let sent = Arc::new(AtomicUsize::new(0));
-        let (topic, is_over, count) = (topic.to_owned(), stop.clone(), sent.clone());
+        let topic = topic.to_owned();
+        let is_over = stop.clone();
+        let count = sent.clone();
         let task = tokio::spawn(async move {
             let mut deliveries = Vec::new();
             while !is_over.load(Ordering::Relaxed) {
@@ -188,7 +190,8 @@ async fn leader_goes(
 ) {
     let topic = topic(&cluster, "left", &EVERYWHERE, &[]).await;
     let stream = Stream::start(&cluster, &topic);
-    let (victim, at) = (NodeId(NODES[1]), TopicPartition::new(topic.as_str(), 1));
+    let victim = NodeId(NODES[1]);
+    let at = TopicPartition::new(topic.as_str(), 1);
     stream.goes_on().await;
     goes(victim).await;
     leader(&cluster, &at, |leader| leader != victim).await;

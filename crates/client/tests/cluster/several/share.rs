@@ -78,7 +78,8 @@ async fn every_record_is_given_out_although_the_coordinator_dies() {
     let victim: NodeId = Admin::new(&cluster).find_coordinator(&topic).await.unwrap();
     kill(victim).await;
     let filling = {
-        let (cluster, topic) = (cluster.clone(), topic.clone());
+        let cluster = cluster.clone();
+        let topic = topic.clone();
         tokio::spawn(async move { fill(&cluster, &topic, PARTITIONS, 300..600).await })
     };
     read(&mut members, &mut seen, 600).await;

@@ -67,10 +67,8 @@ async fn transactions_outlive_their_coordinator() {
 async fn offsets_reach_the_next_coordinator_of_their_group() {
     let cluster = cluster().await;
     let topic = topic(&cluster, "offsets", &[&[1, 2, 3]], &[]).await;
-    let (group, at) = (
-        GroupMetadata::of_group(&topic),
-        TopicPartition::new(topic.as_str(), 0),
-    );
+    let group = GroupMetadata::of_group(&topic);
+    let at = TopicPartition::new(topic.as_str(), 0);
     let mut producer = producer(&cluster, &topic).await;
     let offset = |offset| {
         let committed = CommittedOffset {

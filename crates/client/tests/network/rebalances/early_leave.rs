@@ -108,7 +108,8 @@ async fn a_classic_consumer_leaves_at_any_step() {
         let first = place.member(config.clone());
         requests(&place, count).await;
         first.close(LIMIT).await.unwrap();
-        let (mut next, began) = (place.member(config.clone()), Instant::now());
+        let mut next = place.member(config.clone());
+        let began = Instant::now();
         while next.assignment().is_empty() {
             assert!(began.elapsed() < LIMIT, "the group waits after step {step}");
             next.poll(TICK).await.unwrap();

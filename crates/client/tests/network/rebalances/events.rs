@@ -26,7 +26,8 @@ async fn next(member: &mut Consumer) -> Option<String> {
 
 /// Waits for an event that begins so. Returns those before it.
 async fn until(member: &mut Consumer, expected: &str) -> Vec<String> {
-    let (began, mut before) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut before = Vec::new();
     loop {
         assert!(
             began.elapsed() < LIMIT,

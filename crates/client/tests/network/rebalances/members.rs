@@ -59,8 +59,10 @@ fn member(cluster: &Cluster, word: &'static str) -> Member<Words> {
 
 /// Lets all members go on until each was told these words last. Returns the last event of another kind, and who leads.
 async fn agree(members: &mut [&mut Member<Words>], expected: &str) -> (&'static str, usize) {
-    let (began, mut other) = (Instant::now(), "");
-    let (mut heard, mut leads) = (vec![false; members.len()], 0);
+    let began = Instant::now();
+    let mut other = "";
+    let mut heard = vec![false; members.len()];
+    let mut leads = 0;
     while heard.contains(&false) {
         assert!(began.elapsed() < LIMIT, "{expected}: {heard:?}, {other}");
         for (index, member) in members.iter_mut().enumerate() {
@@ -240,7 +242,8 @@ async fn a_group_of_another_kind_refuses_the_member_until_it_is_gone() {
 #[tokio::test]
 async fn members_agree_after_a_bad_network() {
     let place = Place::new(1).await;
-    let (mut a, mut b) = (member(&place.cluster, "a"), member(&place.cluster, "b"));
+    let mut a = member(&place.cluster, "a");
+    let mut b = member(&place.cluster, "b");
     let count = Arc::new(AtomicU64::new(0));
     place
         .proxy

@@ -99,7 +99,8 @@ async fn no_record_is_missed() {
     let ends_at = Instant::now() + TURMOIL;
     let mut members = JoinSet::new();
     for _ in 0..MEMBERS {
-        let (cluster, seen) = (place.cluster.clone(), seen.clone());
+        let cluster = place.cluster.clone();
+        let seen = seen.clone();
         let mut random = StdRng::seed_from_u64(random.random());
         members.spawn(async move {
             while Instant::now() < ends_at {

@@ -36,7 +36,8 @@ impl Actor {
                 "Connector {connector} is not a source connector"
             )));
         }
-        let (fencing, tasks) = (configs.fencing(&connector), known.tasks.len());
+        let fencing = configs.fencing(&connector);
+        let tasks = known.tasks.len();
         Ok(fencing.is_needed.then(|| Round {
             settings: known.config.clone(),
             generation: configs.generation(&connector),

@@ -149,7 +149,8 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
     }
     let open =
         |topic: &GroupTopic| Replay::open(&cluster, [topic.name.clone()], topics::committed());
-    let (mut configs, mut statuses) = (open(&config.configs).await?, open(&config.statuses).await?);
+    let mut configs = open(&config.configs).await?;
+    let mut statuses = open(&config.statuses).await?;
     let mut workers = Workers {
         protocol: config.protocol,
         url: config.url.clone(),

@@ -184,7 +184,8 @@ impl Actor {
     /// Returns all connectors of the group.
     pub(super) fn view(&mut self) -> &Herder {
         if std::mem::take(&mut self.is_stale) {
-            let (workers, now) = (self.member.protocol(), Instant::now());
+            let workers = self.member.protocol();
+            let now = Instant::now();
             let configs = &workers.configs;
             // Only the leader knows who is there.
             let present = self.is_leader.then_some(&workers.present);

@@ -109,7 +109,8 @@ impl Actor {
         {
             return;
         }
-        let (link, connector) = (self.link.clone(), name.clone());
+        let link = self.link.clone();
+        let connector = name.clone();
         let submission = spawn(async move {
             let mut pause = Duration::from_millis(250);
             loop {

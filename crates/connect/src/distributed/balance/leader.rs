@@ -137,7 +137,9 @@ impl Leader {
         for (member, share) in decision.members {
             self.owners
                 .extend(share.runs.into_iter().map(|part| (part, url(&member))));
-            let (assigned, revoked, delay) = (share.starts, share.stops, decision.delay);
+            let assigned = share.starts;
+            let revoked = share.stops;
+            let delay = decision.delay;
             told.insert(
                 member,
                 Assignment {

@@ -153,7 +153,8 @@ impl Assignment {
         let leader_url = text(&mut bytes)?;
         let config_offset = bytes.try_get_i64().map_err(|_| MalformedMessage)?;
         let assigned = parts(&mut bytes)?;
-        let (mut revoked, mut delay) = (Vec::new(), 0);
+        let mut revoked = Vec::new();
+        let mut delay = 0;
         if version > 0 && bytes.has_remaining() {
             revoked = parts(&mut bytes)?;
             delay = bytes.try_get_i32().map_err(|_| MalformedMessage)?;

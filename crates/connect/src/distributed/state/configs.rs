@@ -196,7 +196,8 @@ impl ConfigRecord {
                 return Err("its value is no object".to_owned());
             }
             let is_set = |field: &str| value[field].as_bool().unwrap_or(false);
-            let (includes_tasks, only_failed) = (is_set("include-tasks"), is_set("only-failed"));
+            let includes_tasks = is_set("include-tasks");
+            let only_failed = is_set("only-failed");
             return Ok(Self::Restart(Restart {
                 connector: connector.to_owned(),
                 includes_tasks,
@@ -214,10 +215,8 @@ impl ConfigRecord {
             let key = BASE64
                 .decode(text(value, "key")?)
                 .map_err(|_| "its field `key` is no base64")?;
-            let (algorithm, created) = (
-                text(value, "algorithm")?,
-                number(value, "creation-timestamp")?,
-            );
+            let algorithm = text(value, "algorithm")?;
+            let created = number(value, "creation-timestamp")?;
             return Ok(Self::SessionKey(SessionKey {
                 key,
                 algorithm,

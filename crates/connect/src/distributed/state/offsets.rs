@@ -82,10 +82,8 @@ impl Offsets {
         let (connector, partition): (String, Document) =
             serde_json::from_slice(key).map_err(|_| broken(form.to_owned()))?;
         let key: Option<Box<[u8]>> = (key != key_of(&connector, &partition)).then(|| key.into());
-        let (partition, positions) = (
-            text(&partition),
-            self.connectors.entry(connector).or_default(),
-        );
+        let partition = text(&partition);
+        let positions = self.connectors.entry(connector).or_default();
         match json(value).map_err(broken)? {
             Some(offset @ Value::Object(_)) => {
                 positions.insert(

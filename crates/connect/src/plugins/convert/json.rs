@@ -145,7 +145,9 @@ impl Json {
         let Token::Object = reader.token()? else {
             return Err(no_envelope());
         };
-        let (mut schema, mut payload, mut value) = (None, None, None);
+        let mut schema = None;
+        let mut payload = None;
+        let mut value = None;
         let mut first = true;
         while let Some(name) = reader.key(&mut first)? {
             match &*name {
@@ -271,7 +273,8 @@ fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
             }
         }
         Token::Array => {
-            let (mut items, mut first) = (Vec::new(), true);
+            let mut items = Vec::new();
+            let mut first = true;
             while reader.element(&mut first)? {
                 let token = reader.token()?;
                 items.push(decode_plain(reader, token)?);
@@ -279,7 +282,8 @@ fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
             Value::Array(items.into())
         }
         Token::Object => {
-            let (mut entries, mut first) = (Vec::new(), true);
+            let mut entries = Vec::new();
+            let mut first = true;
             while let Some(key) = reader.key(&mut first)? {
                 let token = reader.token()?;
                 entries.push((
@@ -329,7 +333,8 @@ fn decode_as(
             .map_err(|_| Error::new("Invalid bytes field: it is not Base64"))?
             .into(),
         (Kind::Array(items), Token::Array) => {
-            let (mut values, mut first) = (Vec::new(), true);
+            let mut values = Vec::new();
+            let mut first = true;
             while reader.element(&mut first)? {
                 values.push(decode(reader, Some(items), defaults)?);
             }
@@ -340,7 +345,8 @@ fn decode_as(
         }
         (Kind::Struct(fields), Token::Object) => {
             let mut row: Vec<Option<Value>> = vec![None; fields.len()];
-            let (mut first, mut next) = (true, 0);
+            let mut first = true;
+            let mut next = 0;
             while let Some(name) = reader.key(&mut first)? {
                 // Writers keep the order of the schema, so the next field is the likely one.
                 let likely = fields.get(next).filter(|field| field.name == *name);
@@ -383,7 +389,8 @@ fn decode_map(
     token: &Token<'_>,
     defaults: bool,
 ) -> Result<Value> {
-    let (mut entries, mut first) = (Vec::new(), true);
+    let mut entries = Vec::new();
+    let mut first = true;
     match (keys.kind(), token) {
         (Kind::String, Token::Object) => {
             while let Some(key) = reader.key(&mut first)? {
@@ -430,7 +437,9 @@ fn decode_pair(
             )));
         }
     }
-    let (mut pair, mut count, mut first) = ([Value::Null, Value::Null], 0, true);
+    let mut pair = [Value::Null, Value::Null];
+    let mut count = 0;
+    let mut first = true;
     while reader.element(&mut first)? {
         match count {
             0 => pair[0] = decode(reader, Some(keys), defaults)?,

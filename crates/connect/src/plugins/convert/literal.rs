@@ -337,7 +337,8 @@ impl<'a> Parser<'a> {
 
     fn map(&mut self) -> Parsed<Data> {
         let mut entries: Vec<(Value, Value)> = Vec::new();
-        let (mut keys, mut values) = (CommonSchema::default(), CommonSchema::default());
+        let mut keys = CommonSchema::default();
+        let mut values = CommonSchema::default();
         while self.has_next() {
             if self.skip("}") {
                 let (Some(keys), Some(values)) = (keys.schema, values.schema) else {

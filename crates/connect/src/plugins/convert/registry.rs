@@ -446,7 +446,8 @@ mod tests {
             for stream in listener.incoming() {
                 let mut stream = stream.unwrap();
                 let mut reader = BufReader::new(stream.try_clone().unwrap());
-                let (mut line, mut length) = (String::new(), 0);
+                let mut line = String::new();
+                let mut length = 0;
                 while reader.read_line(&mut line).unwrap() > 2 {
                     if let Some(value) = line.strip_prefix("Content-Length: ") {
                         length = value.trim().parse().unwrap();
@@ -534,7 +535,8 @@ mod tests {
             let converter = converter(class, &registry(), &flags)?;
             converter.decode("t", converter.encode("t", &data)?.as_ref())
         };
-        let (scrub, keep_null) = ("scrub.invalid.names", "ignore.default.for.nullables");
+        let scrub = "scrub.invalid.names";
+        let keep_null = "ignore.default.for.nullables";
         assert!(
             round_trip("AvroConverter", &[])
                 .unwrap_err()

@@ -34,10 +34,8 @@ fn equal_schemas_are_read_once() {
     };
     let first = read(r#"{"schema":{"type":"array","items":{"type":"string"}},"payload":["a"]}"#);
     let second = read(r#"{"schema":{"type":"array","items":{"type":"string"}},"payload":[]}"#);
-    let (first, second) = (
-        first.schema.expect("a schema"),
-        second.schema.expect("a schema"),
-    );
+    let first = first.schema.expect("a schema");
+    let second = second.schema.expect("a schema");
     assert!(std::sync::Arc::ptr_eq(&first, &second));
 }
 

@@ -133,10 +133,8 @@ impl Renaming {
                 "`{regex}` cannot be replaced by `{replacement}`: {error}"
             ))
         };
-        let (whole, first) = (
-            AnchoredPattern::new(regex).map_err(invalid)?,
-            Pattern::new(regex).map_err(invalid)?,
-        );
+        let whole = AnchoredPattern::new(regex).map_err(invalid)?;
+        let first = Pattern::new(regex).map_err(invalid)?;
         first.check_replacement(replacement).map_err(invalid)?;
         Ok(Self {
             whole,

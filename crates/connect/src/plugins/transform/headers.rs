@@ -103,7 +103,8 @@ pub(super) struct HeaderFrom {
 
 impl HeaderFrom {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
-        let (fields, headers) = (config.list("fields"), config.list("headers"));
+        let fields = config.list("fields");
+        let headers = config.list("headers");
         if fields.len() != headers.len() {
             return Err(Error::new(
                 "'fields' config must have the same number of elements as 'headers' config.",

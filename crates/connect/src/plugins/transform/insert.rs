@@ -118,7 +118,8 @@ impl Insert {
                 "Invalid value null for configuration static.value: No value specified for static field: {field}"
             )));
         }
-        let (static_value, defaults) = (static_value.into(), config.boolean(REPLACE_NULL));
+        let static_value = static_value.into();
+        let defaults = config.boolean(REPLACE_NULL);
         Ok(Self {
             part,
             fields,

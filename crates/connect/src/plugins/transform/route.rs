@@ -44,12 +44,11 @@ pub(super) struct ByRegex {
 
 impl ByRegex {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let (regex, replacement) = (config.string("regex"), config.string("replacement"));
+        let regex = config.string("regex");
+        let replacement = config.string("replacement");
         let invalid = |error| Error::new(format!("Invalid regex: {error}"));
-        let (whole, first) = (
-            AnchoredPattern::new(regex).map_err(invalid)?,
-            Pattern::new(regex).map_err(invalid)?,
-        );
+        let whole = AnchoredPattern::new(regex).map_err(invalid)?;
+        let first = Pattern::new(regex).map_err(invalid)?;
         first.check_replacement(replacement).map_err(|error| {
             Error::new(format!(
                 "Invalid value {replacement} for configuration replacement: {error}"

@@ -108,9 +108,11 @@ impl Transformation for ValueToKey {
 }
 
 fn key_layout(schema: &Schema, fields: &[(Text, FieldPath)]) -> Result<KeyLayout> {
-    let (mut key, mut sources) = (Schema::structure(), Vec::new());
+    let mut key = Schema::structure();
+    let mut sources = Vec::new();
     for (name, path) in fields {
-        let (mut parent, mut steps) = (schema, Vec::new());
+        let mut parent = schema;
+        let mut steps = Vec::new();
         for step in path.steps() {
             let field = parent
                 .field(step)

@@ -147,12 +147,11 @@ impl Sink {
             "the log of {at} has lost its end: the sink was at offset {offset}, and may have written records that Kafka no longer has; \
              it would go on at offset {resume}"
         );
-        let (mut resumes, deadline) = (
-            gaps.into_iter()
-                .map(|gap| (gap.at, gap.resume))
-                .collect_map(),
-            Instant::now() + SURVEY_TIME,
-        );
+        let mut resumes = gaps
+            .into_iter()
+            .map(|gap| (gap.at, gap.resume))
+            .collect_map();
+        let deadline = Instant::now() + SURVEY_TIME;
         while Instant::now() < deadline
             && let Ok(event) = timeout_at(deadline, consumer.next_event()).await
         {
@@ -214,7 +213,8 @@ impl Sink {
         self.give_up(&partitions).await?;
         let old = self.logs.forget(topic);
         self.note_new_topic(topic, &old.to_string())?;
-        let (count, assignment) = (self.logs.partition_count(topic), consumer.assignment());
+        let count = self.logs.partition_count(topic);
+        let assignment = consumer.assignment();
         let exists = |at: &TopicPartition| {
             assignment.contains(at)
                 && usize::try_from(at.partition).is_ok_and(|index| index < count)

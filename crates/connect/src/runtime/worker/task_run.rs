@@ -111,10 +111,8 @@ impl TaskRun {
 
     /// Fails with the stored losses of the connector, or runs the task and stores its loss.
     async fn work_unless_lost(self: Arc<Self>, settings: Settings, secrets: Secrets) -> Result<()> {
-        let (losses, metrics) = (
-            Losses::new(&*self.shared.offsets, &self.id.connector),
-            self.shared.metrics.of(&self.id),
-        );
+        let losses = Losses::new(&*self.shared.offsets, &self.id.connector);
+        let metrics = self.shared.metrics.of(&self.id);
         let accepted = losses.check().await;
         metrics.health().has_loss = accepted
             .as_ref()
@@ -205,7 +203,8 @@ impl TaskRun {
 
     /// Notes whether Kafka responds. Producers and consumers wait for it without a word.
     async fn probe(&self, cluster: &Cluster) -> Infallible {
-        let (admin, metrics) = (Admin::new(cluster), self.shared.metrics.of(&self.id));
+        let admin = Admin::new(cluster);
+        let metrics = self.shared.metrics.of(&self.id);
         loop {
             sleep(PROBE_INTERVAL).await;
             let response = timeout(

@@ -195,10 +195,8 @@ fn settings_for_topics_that_nobody_creates_are_named() {
 #[test]
 fn the_override_policy_is_obeyed() {
     let policy = |name: &str| format!("connector.client.config.override.policy={name}");
-    let (linger, protocol) = (
-        "producer.override.linger.ms=5",
-        "admin.override.security.protocol=SSL",
-    );
+    let linger = "producer.override.linger.ms=5";
+    let protocol = "admin.override.security.protocol=SSL";
     check(&policy("All"), "Source", linger, "");
     check(
         &policy("None"),

@@ -151,10 +151,8 @@ const OF_SOURCES: &[&str] = &["connector.plugin.version"];
 
 #[test]
 fn every_setting_of_kafka_has_a_rule() {
-    let (worker, source) = (
-        definition().policy(),
-        connector::definition(Kind::Source, &Defaults::default()).policy(),
-    );
+    let worker = definition().policy();
+    let source = connector::definition(Kind::Source, &Defaults::default()).policy();
     OF_STANDALONE_MODE
         .iter()
         .chain(OF_DISTRIBUTED_MODE)
@@ -191,7 +189,8 @@ fn the_reference_page_is_fresh() {
         ..Defaults::default()
     };
     let connector = |kind| connector::definition(kind, &defaults);
-    let (source, sink) = (connector(Kind::Source), connector(Kind::Sink));
+    let source = connector(Kind::Source);
+    let sink = connector(Kind::Sink);
     let select = |all: &ConfigDef, is_selected: &dyn Fn(&Key) -> bool| {
         all.keys()
             .iter()

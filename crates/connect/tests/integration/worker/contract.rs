@@ -165,11 +165,10 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
         ("transaction.state.log.num.partitions", "1"),
     ]);
     broker.connect().create("t", 1);
-    let (address, seen) = (
-        broker.address().to_string(),
-        Arc::new(Mutex::new(Seen::default())),
-    );
-    let (sources, sinks) = (seen.clone(), seen.clone());
+    let address = broker.address().to_string();
+    let seen = Arc::new(Mutex::new(Seen::default()));
+    let sources = seen.clone();
+    let sinks = seen.clone();
     let files = move |config: &Config| {
         let producer = &config.clients().unwrap().producer;
         sources

@@ -71,7 +71,8 @@ impl SourceTask for Counters {
     }
 
     fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
-        let (limit, mut records) = (self.limit.load(SeqCst), Vec::new());
+        let limit = self.limit.load(SeqCst);
+        let mut records = Vec::new();
         for (partition, first, next) in &mut self.counters {
             while *next < *first + limit {
                 let record = Record::new("t", Data::schemaless(Field::string(next.to_string())));
@@ -221,7 +222,8 @@ impl Platform {
             .await
             .unwrap();
         let transaction = producer.begin_owned().await.unwrap();
-        let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+        let key = Some(key.as_bytes());
+        let value = Some(value.as_bytes());
         let record = producer::Record {
             topic,
             partition: Some(0),

@@ -134,12 +134,11 @@ impl Numbers {
         let partition = Arc::new([("of".to_owned(), "numbers".into())].into());
         let topic: Arc<str> = config.string("topic").into();
         world.running.lock().unwrap().push(topic.clone());
-        let (count, batch) = (number("count"), number("batch"));
-        let (bad, unreadable, large) = (
-            config.int("bad"),
-            config.int("unreadable"),
-            config.int("large"),
-        );
+        let count = number("count");
+        let batch = number("batch");
+        let bad = config.int("bad");
+        let unreadable = config.int("unreadable");
+        let large = config.int("large");
         Self {
             topic,
             next: 0,

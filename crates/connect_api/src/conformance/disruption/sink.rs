@@ -106,7 +106,8 @@ impl<'a> Run<'a> {
             cluster_id: Some(cluster_id.to_owned()),
             topic_id: Some(topic_id.to_owned()),
         };
-        let (at, supervisor) = (TopicPartition::new("conformance", 0), Supervisor::default());
+        let at = TopicPartition::new("conformance", 0);
+        let supervisor = Supervisor::default();
         Self {
             plugin,
             at,

@@ -154,7 +154,8 @@ impl Run<'_> {
                 self.task.insert(task)
             }
         };
-        let (mut records, mut positions) = (Vec::new(), SourceOffsets::new());
+        let mut records = Vec::new();
+        let mut positions = SourceOffsets::new();
         for record in task.poll(MAX_POLL_BYTES).await? {
             positions.extend(record.offset.map(|offset| (record.partition, offset)));
             records.push(record.record);

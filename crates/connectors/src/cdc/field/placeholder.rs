@@ -130,10 +130,8 @@ mod tests {
             plain,
         ] {
             for kind in &kinds {
-                let (schema, value) = (
-                    kind.schema(&modes),
-                    kind.placeholder(&modes).unwrap_or_default(),
-                );
+                let schema = kind.schema(&modes);
+                let value = kind.placeholder(&modes).unwrap_or_default();
                 assert!(
                     schema.validate(&value).is_ok()
                         && is_placeholder(Data::new(schema, value).view()),

@@ -72,7 +72,8 @@ fn item(rest: &mut &str) -> Option<Option<String>> {
         (word, *rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
         return (!word.is_empty()).then(|| (word != "NULL").then(|| word.to_owned()));
     };
-    let (mut text, mut characters) = (String::new(), quoted.chars());
+    let mut text = String::new();
+    let mut characters = quoted.chars();
     loop {
         match characters.next()? {
             '"' => break,

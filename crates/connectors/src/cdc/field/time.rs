@@ -128,7 +128,8 @@ pub(super) fn zoned_timestamp(text: &str, digits: u8) -> Option<String> {
 }
 
 pub(super) fn zoned_time(text: &str) -> Option<String> {
-    let (micros, mut out) = (time_in_utc(text)?, String::new());
+    let micros = time_in_utc(text)?;
+    let mut out = String::new();
     write_time(
         &mut out,
         if text == "24:00:00+00" {
@@ -143,7 +144,10 @@ pub(super) fn zoned_time(text: &str) -> Option<String> {
 
 /// Reads the interval style `postgres`. A month counts as a twelfth of 365.25 days.
 pub(super) fn interval(text: &str, as_text: bool) -> Option<Value> {
-    let (mut years, mut months, mut days, mut micros) = (0_i32, 0_i32, 0_i32, 0);
+    let mut years = 0_i32;
+    let mut months = 0_i32;
+    let mut days = 0_i32;
+    let mut micros = 0;
     let mut words = text.split(' ');
     while let Some(word) = words.next() {
         if word.contains(':') {
@@ -158,7 +162,8 @@ pub(super) fn interval(text: &str, as_text: bool) -> Option<Value> {
         }
     }
     if as_text {
-        let (hours, minutes) = (micros / (3600 * SECOND), micros / (60 * SECOND) % 60);
+        let hours = micros / (3600 * SECOND);
+        let minutes = micros / (60 * SECOND) % 60;
         let seconds =
             schema::data::Decimal::new((micros % (60 * SECOND)).into(), 6).to_plain_string();
         let seconds = seconds.trim_end_matches('0').trim_end_matches('.');
@@ -253,7 +258,8 @@ pub(crate) fn write_date(out: &mut String, days: i64) {
 
 /// Writes a duration that is not negative. Its fraction has `digits` digits, or else as few as it needs.
 pub(crate) fn write_time(out: &mut String, micros: i64, digits: Option<u8>) {
-    let (seconds, fraction) = (micros / SECOND, micros % SECOND);
+    let seconds = micros / SECOND;
+    let fraction = micros % SECOND;
     let _ = write!(
         out,
         "{:02}:{:02}:{:02}.{fraction:06}",

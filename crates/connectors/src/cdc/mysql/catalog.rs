@@ -359,10 +359,8 @@ pub(super) fn unless_denied<T: Default>(result: Result<T>) -> Result<T> {
 }
 
 fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) -> Kind {
-    let (digits, is_unsigned) = (
-        u8::try_from(length).unwrap_or(0),
-        full_type.contains("unsigned"),
-    );
+    let digits = u8::try_from(length).unwrap_or(0);
+    let is_unsigned = full_type.contains("unsigned");
     match name {
         "tinyint" => integer_kind(1, is_unsigned),
         "smallint" => integer_kind(2, is_unsigned),
@@ -403,7 +401,8 @@ fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) 
 
 /// Returns the texts in single quotes.
 fn literals(text: &str) -> Vec<String> {
-    let (mut all, mut characters) = (Vec::new(), text.chars().peekable());
+    let mut all = Vec::new();
+    let mut characters = text.chars().peekable();
     while characters.any(|character| character == '\'') {
         let mut literal = String::new();
         while let Some(character) = characters.next() {

@@ -302,9 +302,11 @@ impl Mysql {
 
     /// Lets the server decode the texts that are in character sets such as `gbk`. That takes one query for a row.
     async fn decode_texts(&mut self, change: &mut Change) -> Result<()> {
-        let (mut places, mut expressions) = (Vec::new(), Vec::new());
+        let mut places = Vec::new();
+        let mut expressions = Vec::new();
         for row in change.before.iter_mut().chain(&mut change.after) {
-            let (mut values, mut next) = (row.iter_mut(), 0);
+            let mut values = row.iter_mut();
+            let mut next = 0;
             for (index, charset) in self.log.foreign_texts(change.table) {
                 let value = values.nth(index - std::mem::replace(&mut next, index + 1));
                 if let Some(Raw::Text(text)) = value
@@ -354,11 +356,9 @@ impl Mysql {
 
     fn receive(&mut self, event: Event) {
         let header = event.header();
-        let (kind, seconds, server_id) = (
-            header.event_type_raw(),
-            header.timestamp(),
-            header.server_id(),
-        );
+        let kind = header.event_type_raw();
+        let seconds = header.timestamp();
+        let server_id = header.server_id();
         let header = Header {
             kind,
             seconds,
@@ -382,7 +382,8 @@ impl Mysql {
             Some((header, event)) => self.log.read(header, event.data()),
             None => self.log.next_row(),
         };
-        let (file, pos) = (&self.log.position.file, self.log.source.pos);
+        let file = &self.log.position.file;
+        let pos = self.log.source.pos;
         match entry.map_err(|reason| {
             Error::new(format!(
                 "the binary log cannot be read at {file}:{pos}: {reason}"
@@ -408,7 +409,8 @@ impl Mysql {
             }
             Entry::Change(mut change) => {
                 self.decode_texts(&mut change).await?;
-                let (file, source) = (&self.log.position.file, &self.log.source);
+                let file = &self.log.position.file;
+                let source = &self.log.source;
                 self.last_change = Some((file.clone(), source.pos, source.gtid.clone()));
                 Ok(Entry::Change(change))
             }
@@ -560,11 +562,13 @@ impl Database for Mysql {
     }
 
     fn origin(&mut self, table: &TableId, is_read: bool) -> Origin {
-        let (source, position) = (&self.log.source, &self.log.position);
+        let source = &self.log.source;
+        let position = &self.log.position;
         let name = Some(table.name.clone())
             .filter(|name| !name.is_empty())
             .into();
-        let (file, zero) = (Value::String(position.file.clone()), Value::Int32(0));
+        let file = Value::String(position.file.clone());
+        let zero = Value::Int32(0);
         let rest = match is_read {
             true => [
                 name,

@@ -137,9 +137,12 @@ impl GtidSet {
 impl Gtid {
     /// Reads the event of a GTID with a tag, and the time of its commit. Each field follows its number.
     pub(super) fn read_tagged(mut input: Input<'_>) -> Option<(Self, i64)> {
-        let (_version, _size, _last_required) =
-            (input.byte()?, input.variable()?, input.variable()?);
-        let (mut server, mut tag, mut number) = (0, String::new(), 0);
+        let _version = input.byte()?;
+        let _size = input.variable()?;
+        let _last_required = input.variable()?;
+        let mut server = 0;
+        let mut tag = String::new();
+        let mut number = 0;
         loop {
             match input.variable()? {
                 1 => {
@@ -199,7 +202,8 @@ impl fmt::Display for Gtid {
 
 impl fmt::Display for GtidSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut separator, mut last_server) = ("", None);
+        let mut separator = "";
+        let mut last_server = None;
         for ((server, tag), intervals) in &self.intervals {
             if last_server.replace(server) != Some(server) {
                 write!(

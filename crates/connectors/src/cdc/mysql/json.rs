@@ -49,9 +49,11 @@ impl Writer<'_> {
     }
 
     fn container(&mut self, kind: u8, data: &[u8], depth: u32) -> Option<()> {
-        let (is_object, width) = (kind < 2, if kind & 1 == 0 { 2 } else { 4 });
+        let is_object = kind < 2;
+        let width = if kind & 1 == 0 { 2 } else { 4 };
         let mut entries = Input(data);
-        let (count, _size) = (entries.size(width)?, entries.size(width)?);
+        let count = entries.size(width)?;
+        let _size = entries.size(width)?;
         let mut keys = Input(entries.take(if is_object {
             count.checked_mul(width + 2)?
         } else {
@@ -66,7 +68,8 @@ impl Writer<'_> {
                 let key = data.get(keys.size(width)?..)?.get(..keys.size(2)?)?;
                 write!(self.out, "{}:", Json::from(str::from_utf8(key).ok()?)).ok()?;
             }
-            let (kind, entry) = (entries.byte()?, entries.take(width)?);
+            let kind = entries.byte()?;
+            let entry = entries.take(width)?;
             let is_inline = matches!(kind, LITERAL | 5 | 6) || width == 4 && matches!(kind, 7 | 8);
             self.value(
                 kind,

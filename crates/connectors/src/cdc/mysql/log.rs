@@ -227,7 +227,8 @@ impl Log {
                 self.open(header, Some(gtid), Some(micros));
             }
             162 => {
-                let (number, domain) = (input.little(8)?, input.little(4)?.try_into().ok()?);
+                let number = input.little(8)?;
+                let domain = input.little(4)?.try_into().ok()?;
                 self.open(
                     header,
                     Some(Gtid::Mariadb {
@@ -248,7 +249,8 @@ impl Log {
     }
 
     fn rotate(&mut self, mut input: Input<'_>) -> Option<()> {
-        let (pos, mut name) = (input.little(8)?, input.0);
+        let pos = input.little(8)?;
+        let mut name = input.0;
         // Before the first format description, nobody has removed the checksum.
         if !self.has_format {
             if self.position.gtids.is_none() {
@@ -538,11 +540,9 @@ impl Log {
     }
 
     fn table(&mut self, mut input: Input<'_>) -> Option<Outcome> {
-        let (logged, _flags, id) = (
-            input.little(6)?,
-            input.take(2)?,
-            table_map::name(&mut input)?,
-        );
+        let logged = input.little(6)?;
+        let _flags = input.take(2)?;
+        let id = table_map::name(&mut input)?;
         let number = if self.transaction.as_ref()?.is_left_out {
             None
         } else {
@@ -608,7 +608,8 @@ impl Log {
     fn begin_rows(&mut self, kind: u8, mut input: Input<'_>, index: u64) -> Option<Outcome> {
         /// The number of the table in an event that only ends a statement.
         const NO_TABLE: u64 = 0xff_ffff;
-        let (logged, _flags) = (input.little(6)?, input.take(2)?);
+        let logged = input.little(6)?;
+        let _flags = input.take(2)?;
         let table = self
             .transaction
             .as_ref()?
@@ -659,10 +660,8 @@ impl Log {
         let Some(rows) = &mut self.rows else {
             return Ok(Entry::Nothing);
         };
-        let (encodings, mut input) = (
-            &self.tables[rows.table as usize].encodings,
-            Input(&rows.body[rows.at..]),
-        );
+        let encodings = &self.tables[rows.table as usize].encodings;
+        let mut input = Input(&rows.body[rows.at..]);
         let mut row = |is_there: bool| {
             is_there
                 .then(|| {
@@ -672,10 +671,8 @@ impl Log {
                 })
                 .transpose()
         };
-        let (before, after) = (
-            row(rows.operation != Operation::Create)?,
-            row(rows.operation != Operation::Delete)?,
-        );
+        let before = row(rows.operation != Operation::Create)?;
+        let after = row(rows.operation != Operation::Delete)?;
         let change = Change {
             table: rows.table,
             operation: rows.operation,

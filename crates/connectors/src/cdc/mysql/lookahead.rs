@@ -120,7 +120,8 @@ mod tests {
     #[test]
     fn a_rollback_is_hidden_only_with_all_of_its_rows() {
         let check = |min_events, log: &str, expected: &[u8]| {
-            let (mut lookahead, mut kinds) = (Lookahead::new(min_events), Vec::new());
+            let mut lookahead = Lookahead::new(min_events);
+            let mut kinds = Vec::new();
             for sql in log.split(';') {
                 let (kind, size) = if sql == "rows" { (30, 3 << 20) } else { (2, 0) };
                 lookahead.push(

@@ -44,7 +44,8 @@ impl SnapshotWatch {
                 continue;
             };
             let event = stream.next().await.map_err(explain_log)?;
-            let (kind, body) = (event.header().event_type_raw(), event.data());
+            let kind = event.header().event_type_raw();
+            let body = event.data();
             self.position.pos = self.position.pos.max(event.header().log_pos().into());
             if kind == ROTATE {
                 self.position = Position::at(

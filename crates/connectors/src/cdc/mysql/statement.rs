@@ -36,12 +36,10 @@ impl<'a> Query<'a> {
             _ => return None,
         };
         let mut input = Input(body);
-        let (thread, _duration, name_length, _error) = (
-            input.little(4)?,
-            input.take(4)?,
-            input.size(1)?,
-            input.take(2)?,
-        );
+        let thread = input.little(4)?;
+        let _duration = input.take(4)?;
+        let name_length = input.size(1)?;
+        let _error = input.take(2)?;
         let variables = input.size(2)?;
         let (_, database, _) = (
             input.take(load_data_bytes + variables)?,
@@ -178,7 +176,8 @@ pub(super) fn moved_tables(database: &str, sql: &str) -> Vec<TableId> {
 fn joined_tables(database: &str, sql: &str) -> Vec<TableId> {
     let words = words(sql, MAX_JOIN_WORDS);
     let is = |index: usize, keywords: &str| is_keyword(words.get(index), keywords);
-    let (mut tables, mut depth) = (Vec::new(), 0);
+    let mut tables = Vec::new();
+    let mut depth = 0;
     for (index, (word, _)) in words.iter().enumerate().skip(1) {
         depth += i32::from(is(index, "(")) - i32::from(is(index, ")"));
         if depth == 0 && is(index, "SET WHERE ORDER FIELDS") {

@@ -66,7 +66,8 @@ fn read<'a>(
     server: &'a Server,
     problem: &mut String,
 ) -> Option<(Description, Vec<Encoding>)> {
-    let (types, mut parameters) = (input.counted()?, Input(input.counted()?));
+    let types = input.counted()?;
+    let mut parameters = Input(input.counted()?);
     let nullable = input.take(types.len().div_ceil(8))?;
     let mut metadata = Metadata {
         fields: [Input(&[]); 12],
@@ -88,13 +89,11 @@ fn read<'a>(
             .to_owned();
         return None;
     }
-    let (mut description, mut encodings) = (
-        Description {
-            id: id.clone(),
-            ..Description::default()
-        },
-        Vec::new(),
-    );
+    let mut description = Description {
+        id: id.clone(),
+        ..Description::default()
+    };
+    let mut encodings = Vec::new();
     for (index, code) in types.iter().enumerate() {
         let name = str::from_utf8(metadata.field(NAMES).counted()?)
             .ok()?
@@ -177,10 +176,8 @@ impl<'a> Metadata<'a> {
     }
 
     fn labels(&mut self, kind: u8) -> Option<Labels> {
-        let (charset, count) = (
-            self.charset(DEFAULT_LABEL_CHARSET)?,
-            self.field(kind).packed()?,
-        );
+        let charset = self.charset(DEFAULT_LABEL_CHARSET)?;
+        let count = self.field(kind).packed()?;
         let undecoded = if let Charset::Other(collation) = charset {
             self.server.charsets.get(&collation).cloned()
         } else {
@@ -227,10 +224,8 @@ impl<'a> Metadata<'a> {
         };
         Some(match code {
             1..=3 | 8 | 9 => {
-                let (bytes, is_unsigned) = (
-                    [0, 1, 2, 4, 0, 0, 0, 0, 8, 3][usize::from(code)],
-                    self.is_unsigned()?,
-                );
+                let bytes = [0, 1, 2, 4, 0, 0, 0, 0, 8, 3][usize::from(code)];
+                let is_unsigned = self.is_unsigned()?;
                 (
                     integer_kind(bytes, is_unsigned),
                     Encoding::Integer { bytes, is_unsigned },

@@ -140,10 +140,8 @@ pub(super) struct RowDecoder {
 impl RowDecoder {
     /// Reads a row that has all columns.
     pub(super) fn row(&mut self, encodings: &[Encoding], input: &mut Input<'_>) -> Option<Row> {
-        let (nulls, mut row) = (
-            input.take(encodings.len().div_ceil(8))?,
-            Vec::with_capacity(encodings.len()),
-        );
+        let nulls = input.take(encodings.len().div_ceil(8))?;
+        let mut row = Vec::with_capacity(encodings.len());
         for (index, encoding) in encodings.iter().enumerate() {
             if nulls[index / 8] >> (index % 8) & 1 == 1 {
                 row.push(Raw::Null);
@@ -224,10 +222,8 @@ fn write(encoding: &Encoding, input: &mut Input<'_>, out: &mut String) -> Option
             // The whole is a number with an offset, so the fraction of a negative time is negative, too.
             let bytes = fraction_bytes(*digits);
             let time = input.big(3 + bytes)?.cast_signed() - (0x80_0000 << (8 * bytes));
-            let (whole, fraction) = (
-                time.abs() >> (8 * bytes),
-                time.abs() & ((1 << (8 * bytes)) - 1),
-            );
+            let whole = time.abs() >> (8 * bytes);
+            let fraction = time.abs() & ((1 << (8 * bytes)) - 1);
             time_of_packed(
                 time.signum() * ((whole << 24) + fraction * FRACTION_UNITS[bytes]),
                 out,
@@ -300,7 +296,8 @@ pub(super) fn date_of_packed(date: u64, out: &mut String) {
 
 /// Writes hours, minutes and seconds of 10, 6 and 6 bits, and microseconds of 24.
 pub(super) fn time_of_packed(packed: i64, out: &mut String) {
-    let (sign, time) = (if packed < 0 { "-" } else { "" }, packed.unsigned_abs());
+    let sign = if packed < 0 { "-" } else { "" };
+    let time = packed.unsigned_abs();
     let _ = write!(
         out,
         "{sign}{:02}:{:02}:{:02}.{:06}",
@@ -325,10 +322,8 @@ pub(super) fn decimal(
     out: &mut String,
 ) -> Option<()> {
     const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
-    let (whole, scale) = (
-        usize::from(precision.checked_sub(scale)?),
-        usize::from(scale),
-    );
+    let whole = usize::from(precision.checked_sub(scale)?);
+    let scale = usize::from(scale);
     let is_negative = *input.0.first()? < 0x80;
     let mut is_first = true;
     let mut group = |digits: usize, out: &mut String| {

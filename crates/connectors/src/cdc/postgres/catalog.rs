@@ -118,7 +118,8 @@ impl Postgres {
 
     /// Describes a table for a snapshot, with the columns and rows that the publication has of it.
     pub(super) async fn describe_table(&mut self, id: &TableId) -> Result<Option<Description>> {
-        let (schema, name) = (SQL.text(&id.namespace), SQL.text(&id.name));
+        let schema = SQL.text(&id.namespace);
+        let name = SQL.text(&id.name);
         let sql = format!(
             "SELECT c.oid, c.relkind, p.facts ->> 'rowfilter', p.facts -> 'attnames' FROM pg_catalog.pg_class c \
              JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN (SELECT pg_catalog.to_jsonb(p) AS facts \

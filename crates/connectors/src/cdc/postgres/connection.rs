@@ -374,7 +374,8 @@ impl Postgres {
     }
 
     async fn find_gap(&mut self, offset: &Document) -> Result<Option<String>> {
-        let (name, commit) = (self.slot_name().to_owned(), Position::of(offset).commit);
+        let name = self.slot_name().to_owned();
+        let commit = Position::of(offset).commit;
         let Some(slot) = self.slot().await? else {
             return Ok(Some(format!("the replication slot `{name}` is gone")));
         };
@@ -385,7 +386,8 @@ impl Postgres {
         }
         let history = History::of(offset, commit);
         let last = commit.max(history.map_or(0, |history| history.last.lsn));
-        let (end, stored) = (self.end_of_log("insert").await?, show_lsn(last));
+        let end = self.end_of_log("insert").await?;
+        let stored = show_lsn(last);
         if last > end {
             return Ok(Some(format!(
                 "the offset {stored} lies behind the end of the server's log at {}",
@@ -428,7 +430,8 @@ impl Postgres {
             .quote(self.publication())
             .replace('\'', "''");
         let from = self.replay.map_or(self.read.commit, |replay| replay.from);
-        let (slot, lsn) = (Flavor::Postgres.quote(self.slot_name()), show_lsn(from));
+        let slot = Flavor::Postgres.quote(self.slot_name());
+        let lsn = show_lsn(from);
         let messages = if self.version >= 14 {
             ", messages 'true'"
         } else {
@@ -611,8 +614,8 @@ impl Database for Postgres {
 
     fn tables(&mut self) -> Step<'_, Result<Vec<TableId>>> {
         Box::pin(async {
-            let (tables, has_publication) =
-                (self.candidates().await?, self.has_publication().await?);
+            let tables = self.candidates().await?;
+            let has_publication = self.has_publication().await?;
             Ok(tables
                 .into_iter()
                 .filter(|table| self.is_captured(table, has_publication))
@@ -790,7 +793,8 @@ impl Database for Postgres {
 
     fn remove(&mut self) -> Step<'_, Result<Vec<String>>> {
         Box::pin(async {
-            let (name, sql) = (self.slot_name().to_owned(), self.drop_slot());
+            let name = self.slot_name().to_owned();
+            let sql = self.drop_slot();
             if self.slot().await?.is_none()
                 || self.settings.config.boolean("slot.drop.on.stop")
                     && self.drop_when_free(&sql).await

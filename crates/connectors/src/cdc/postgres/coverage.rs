@@ -56,7 +56,8 @@ impl Postgres {
     /// Fails if a table has dropped out of the publication. Returns the others that the settings ask for and the publication lacks.
     pub(super) async fn compare_publication(&mut self) -> Result<Vec<TableId>> {
         let tables = self.candidates().await?;
-        let (settings, publication) = (self.settings.clone(), self.publication().to_owned());
+        let settings = self.settings.clone();
+        let publication = self.publication().to_owned();
         let mut missing = Vec::new();
         let newest_entry = self.coverage.newest_entry;
         // Without an include list, a publication of the user's own chooses the tables.
@@ -173,8 +174,8 @@ impl Postgres {
         let missing = self.compare_publication().await?;
         self.compare_inventory().await?;
         self.warn_of_unlogged().await?;
-        let (mut findings, publication) =
-            (self.check_tables().await?, SQL.quote(self.publication()));
+        let mut findings = self.check_tables().await?;
+        let publication = SQL.quote(self.publication());
         if !self.has_publication().await? {
             findings.push(Finding::new(
                 "publication.name",

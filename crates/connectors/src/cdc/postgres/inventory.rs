@@ -115,17 +115,16 @@ impl Inventory {
 impl Postgres {
     /// Reports what has changed since the last comparison.
     pub(super) async fn compare_inventory(&mut self) -> Result<()> {
-        let (settings, name) = (self.settings.clone(), SQL.text(self.publication()));
+        let settings = self.settings.clone();
+        let name = SQL.text(self.publication());
         let sql = format!(
             "SELECT oid, puballtables FROM pg_catalog.pg_publication WHERE pubname = {name}"
         );
         let Some([publication, has_all]) = records(self, &sql).await?.pop() else {
             return Ok(());
         };
-        let (publication, is_first) = (
-            publication.parse().unwrap_or(0),
-            self.inventory.publication == 0,
-        );
+        let publication = publication.parse().unwrap_or(0);
+        let is_first = self.inventory.publication == 0;
         if !is_first && publication != self.inventory.publication {
             settings.report.note_divergence(format!(
                 "the publication `{}` was created again, and the log may lack what was changed without it",
@@ -188,15 +187,14 @@ impl Postgres {
     }
 
     async fn report_departures(&mut self, departed: HashSet<u64>) -> Result<()> {
-        let (tables, report) = (self.candidates().await?, &self.settings.report);
+        let tables = self.candidates().await?;
+        let report = &self.settings.report;
         for gone in departed {
-            let (oid, mut names) = (
-                gone >> 32,
-                tables
-                    .iter()
-                    .map(|table| &table.id)
-                    .chain(&self.inventory.names),
-            );
+            let oid = gone >> 32;
+            let mut names = tables
+                .iter()
+                .map(|table| &table.id)
+                .chain(&self.inventory.names);
             match names.find(|id| key(oid, id) == gone) {
                 Some(id) if self.settings.captures(id) => report.note_moved_rows(id),
                 Some(_) => {}

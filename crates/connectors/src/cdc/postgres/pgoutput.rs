@@ -60,7 +60,8 @@ pub(super) struct RelationColumn {
 
 /// Returns the position and the message in a `CopyData`. `None` if it is malformed.
 pub(crate) fn decode(mut data: Bytes) -> Option<(u64, Message)> {
-    let (kind, lsn) = (data.try_get_u8().ok()?, data.try_get_u64().ok()?);
+    let kind = data.try_get_u8().ok()?;
+    let lsn = data.try_get_u64().ok()?;
     match kind {
         b'k' => return Some((lsn, Message::Keepalive)),
         b'w' => drop(data.try_get_u128().ok()?),
@@ -118,11 +119,10 @@ fn text(data: &mut Bytes) -> Option<String> {
 }
 
 fn relation(data: &mut Bytes) -> Option<Relation> {
-    let (oid, id) = (
-        data.try_get_u32().ok()?,
-        TableId::new(&text(data)?, &text(data)?),
-    );
-    let (identity, count) = (data.try_get_u8().ok()?, data.try_get_u16().ok()?);
+    let oid = data.try_get_u32().ok()?;
+    let id = TableId::new(&text(data)?, &text(data)?);
+    let identity = data.try_get_u8().ok()?;
+    let count = data.try_get_u16().ok()?;
     let column = |_| {
         Some(RelationColumn {
             is_identity: data.try_get_u8().ok()? & 1 == 1,

@@ -33,7 +33,8 @@ impl Postgres {
         tables: &[Candidate],
         has_publication: bool,
     ) -> Result<Vec<Finding>> {
-        let (settings, mut findings) = (self.settings.clone(), Vec::new());
+        let settings = self.settings.clone();
+        let mut findings = Vec::new();
         let sql = format!(
             "SELECT pubinsert, pubupdate, pubdelete FROM pg_catalog.pg_publication WHERE pubname = {}",
             SQL.text(self.publication())

@@ -109,12 +109,11 @@ impl Postgres {
         tables: &'a [Candidate],
         exists: bool,
     ) -> Option<(String, Vec<&'a Candidate>)> {
-        let (name, mode) = (
-            SQL.quote(self.publication()),
-            self.settings
-                .config
-                .lowercase("publication.autocreate.mode"),
-        );
+        let name = SQL.quote(self.publication());
+        let mode = self
+            .settings
+            .config
+            .lowercase("publication.autocreate.mode");
         let mut added: Vec<_> = tables
             .iter()
             .filter(|table| !table.is_published && self.would_publish(table))
@@ -242,7 +241,8 @@ impl Postgres {
             }
             None => {}
         }
-        let (tables, exists) = (self.candidates().await?, self.has_publication().await?);
+        let tables = self.candidates().await?;
+        let exists = self.has_publication().await?;
         let foreign: Vec<_> = tables
             .iter()
             .filter(|table| !table.is_owned)
@@ -332,8 +332,10 @@ impl Postgres {
 
     /// Checks that the tables can be read, and that the log has the changes of those that the settings name.
     pub(super) async fn check_tables(&mut self) -> Result<Vec<Finding>> {
-        let (settings, mut findings) = (self.settings.clone(), Vec::new());
-        let (tables, exists) = (self.candidates().await?, self.has_publication().await?);
+        let settings = self.settings.clone();
+        let mut findings = Vec::new();
+        let tables = self.candidates().await?;
+        let exists = self.has_publication().await?;
         let user = SQL.quote(settings.address.user.as_deref().unwrap_or_default());
         let is_read = |table: &&Candidate| {
             settings.snapshot_mode != SnapshotMode::NoData
@@ -341,7 +343,8 @@ impl Postgres {
                 && settings.snapshots(&table.id)
         };
         let grant = |table: &Candidate| {
-            let (schema, table) = (SQL.quote(&table.id.namespace), SQL.table(&table.id));
+            let schema = SQL.quote(&table.id.namespace);
+            let table = SQL.table(&table.id);
             format!("GRANT USAGE ON SCHEMA {schema} TO {user}; GRANT SELECT ON {table} TO {user}")
         };
         let grants: Vec<_> = tables

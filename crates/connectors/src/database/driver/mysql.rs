@@ -42,7 +42,8 @@ struct Server {
 
 impl Connection {
     pub(super) async fn open(address: &Address) -> Result<Self, Error> {
-        let (zero, place) = (ZeroDay::new(address)?, address.to_string());
+        let zero = ZeroDay::new(address)?;
+        let place = address.to_string();
         let mut client = login::connect(address, None).await?;
         let facts = client.query_first("SELECT @@max_allowed_packet, IF(@@time_zone = 'SYSTEM', @@system_time_zone, @@time_zone) IN ('UTC', '+00:00')")
             .await
@@ -178,7 +179,8 @@ impl Server {
         for write in writes {
             let sql = format!("{} /* {} */", write.sql, self.changes);
             for row in &write.parameters {
-                let (bytes, limit) = (size(row) + OVERHEAD * row.len(), self.max_packet_bytes);
+                let bytes = size(row) + OVERHEAD * row.len();
+                let limit = self.max_packet_bytes;
                 if bytes > limit {
                     let message = format!(
                         "the row has about {bytes} bytes, and the database's max_allowed_packet is {limit}"
@@ -242,11 +244,10 @@ impl Database for Connection {
 
     fn read<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, RowStream> {
         Box::pin(async move {
-            let (mut server, statement) = (
-                Arc::clone(&self.server).lock_owned().await,
-                statement.clone(),
-            );
-            let ((sender, parts), (begun, columns)) = (mpsc::channel(1), oneshot::channel());
+            let mut server = Arc::clone(&self.server).lock_owned().await;
+            let statement = statement.clone();
+            let (sender, parts) = mpsc::channel(1);
+            let (begun, columns) = oneshot::channel();
             tokio::spawn(async move {
                 Part::finish(server.fetch(statement, begun, &sender), &sender).await
             });

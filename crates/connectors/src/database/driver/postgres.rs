@@ -47,10 +47,8 @@ struct Server {
 
 impl Connection {
     pub(super) async fn open(address: &Address) -> Result<Self, Error> {
-        let (session, is_read_only) = (
-            login::connect(address, false).await?,
-            address.flag("readOnly") == Some(true),
-        );
+        let session = login::connect(address, false).await?;
+        let is_read_only = address.flag("readOnly") == Some(true);
         Ok(Self {
             server: Arc::new(Mutex::new(Server {
                 session,
@@ -132,11 +130,11 @@ impl Server {
         self.session
             .statement(FACTS, &[Cell::Text(name.as_str().into())])?;
         let mut results = self.session.run().await?;
-        let (facts, all) = (
-            results.pop().unwrap_or_default(),
-            results.pop().unwrap_or_default(),
-        );
-        let (mut filled, mut generated, mut keys) = (HashSet::new(), None, Vec::new());
+        let facts = results.pop().unwrap_or_default();
+        let all = results.pop().unwrap_or_default();
+        let mut filled = HashSet::new();
+        let mut generated = None;
+        let mut keys = Vec::new();
         for row in &facts.rows {
             let [fact, index, column, _] = &cells(&facts.fields, row)?[..] else {
                 continue;
@@ -153,10 +151,8 @@ impl Server {
         let unique = super::unique_keys(&keys);
         let element =
             |field: &Field| Some((field.name.clone(), arrays::element_type(field.type_id)?));
-        let (element_types, max_name_bytes) = (
-            all.fields.iter().filter_map(element).collect_map(),
-            Some(MAX_NAME_BYTES),
-        );
+        let element_types = all.fields.iter().filter_map(element).collect_map();
+        let max_name_bytes = Some(MAX_NAME_BYTES);
         Ok(Table {
             columns,
             unique,
@@ -221,7 +217,9 @@ impl Server {
         fields: &[Field],
         parts: &mpsc::Sender<Result<Vec<Row>, Error>>,
     ) -> Result<Part, Error> {
-        let (mut part, mut count, mut has_more) = (Part::default(), FIRST_FETCH_ROWS, true);
+        let mut part = Part::default();
+        let mut count = FIRST_FETCH_ROWS;
+        let mut has_more = true;
         while std::mem::take(&mut has_more) {
             let started = Instant::now();
             self.session.execute(PORTAL, count)?;
@@ -310,7 +308,8 @@ impl Database for Connection {
             let rows = self.server.lock().await.rows(sql, &[]).await?;
             let table = |row: Row| {
                 let [catalog, schema, name, kind] = row.try_into().ok()?;
-                let (catalog, schema) = (Some(catalog.to_string()), Some(schema.to_string()));
+                let catalog = Some(catalog.to_string());
+                let schema = Some(schema.to_string());
                 Some((
                     TableName {
                         catalog,

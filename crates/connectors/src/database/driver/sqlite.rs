@@ -34,7 +34,8 @@ impl Connection {
         let place = address.to_string();
         let (jobs, queue) = channel::<Job>();
         let (opened, result) = oneshot::channel();
-        let (file, shown) = (address.database.clone(), place.clone());
+        let file = address.database.clone();
+        let shown = place.clone();
         let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE
             | OpenFlags::SQLITE_OPEN_URI
             | OpenFlags::SQLITE_OPEN_NO_MUTEX;

@@ -51,7 +51,8 @@ impl Tls {
         identity: Option<(&str, &str)>,
     ) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
-        let (mut store, mut named) = (RootCertStore::empty(), Vec::new());
+        let mut store = RootCertStore::empty();
+        let mut named = Vec::new();
         if verification != Verification::None {
             named = roots.map(certificates).transpose()?.unwrap_or_default();
             let all = if roots.is_some() {

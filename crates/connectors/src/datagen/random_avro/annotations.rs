@@ -86,7 +86,8 @@ impl<'a> Reader<'a> {
                 known
             });
         }
-        let (index, namespace) = (self.push(Node::Null), inner_namespace(schema, namespace));
+        let index = self.push(Node::Null);
+        let namespace = inner_namespace(schema, namespace);
         if let ("record" | "error" | "enum" | "fixed", Some(name)) =
             (type_name(schema), schema["name"].as_str())
         {
@@ -293,7 +294,8 @@ impl<'a> Reader<'a> {
 }
 
 fn is_obeyed(annotation: &str, schema: &Json) -> bool {
-    let (type_, is_decimal) = (type_name(schema), schema["logicalType"] == "decimal");
+    let type_ = type_name(schema);
+    let is_decimal = schema["logicalType"] == "decimal";
     match annotation {
         "options" | "iteration" => true,
         "range" => is_decimal || matches!(type_, "int" | "long" | "float" | "double"),
@@ -308,7 +310,8 @@ fn is_obeyed(annotation: &str, schema: &Json) -> bool {
 }
 
 fn scalar(schema: &Json) -> Result<Node> {
-    let (properties, type_) = (&schema[PROPERTIES], type_name(schema));
+    let properties = &schema[PROPERTIES];
+    let type_ = type_name(schema);
     if let Some(steps) = properties.get("iteration") {
         return iteration(type_, steps, properties).map(Node::Iteration);
     }
@@ -318,10 +321,8 @@ fn scalar(schema: &Json) -> Result<Node> {
     if size.is_some_and(|size| size > MAX_RECORD_SIZE) {
         return Err(format!("`size` must be at most {MAX_RECORD_SIZE}"));
     }
-    let (range, logical) = (
-        &properties["range"],
-        schema["logicalType"].as_str().unwrap_or_default(),
-    );
+    let range = &properties["range"];
+    let logical = schema["logicalType"].as_str().unwrap_or_default();
     Ok(match (type_, logical) {
         ("boolean", _) => match real(properties, "odds")?.unwrap_or(0.5) {
             odds @ 0.0..=1.0 => Node::Boolean(odds),
@@ -361,10 +362,8 @@ fn scalar(schema: &Json) -> Result<Node> {
                     .as_u64()
                     .map_or(0, |digits| digits.min(38) as u32)
             };
-            let (limit, unit) = (
-                10_i128.pow(digits("precision")),
-                10_f64.powf(digits("scale").into()),
-            );
+            let limit = 10_i128.pow(digits("precision"));
+            let unit = 10_f64.powf(digits("scale").into());
             let bound = |name| {
                 real(range, name)
                     .map(|it| it.map(|it| ((it * unit).round() as i128).clamp(1 - limit, limit)))
@@ -424,7 +423,8 @@ fn steps<T: Copy + PartialOrd + From<i8>>(
     all: Range<T>,
 ) -> Result<Steps<T>> {
     let start = get("start")?.ok_or("`iteration` needs `start`")?;
-    let (restart, zero) = (get("restart")?, T::from(0));
+    let restart = get("restart")?;
+    let zero = T::from(0);
     let step = get("step")?.unwrap_or_else(|| {
         T::from(if restart.is_some_and(|restart| restart < start) {
             -1

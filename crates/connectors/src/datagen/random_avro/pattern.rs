@@ -39,10 +39,8 @@ impl Pattern {
                     .trim_start_matches("error: ")
             )
         })?;
-        let (min, max) = (
-            hir.properties().minimum_len(),
-            hir.properties().maximum_len(),
-        );
+        let min = hir.properties().minimum_len();
+        let max = hir.properties().maximum_len();
         if min.is_none_or(|min| min > MAX_STEPS / 4) {
             return Err("`regex` matches no text, or only very long ones".to_owned());
         }

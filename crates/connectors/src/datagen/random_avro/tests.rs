@@ -15,7 +15,8 @@ fn annotated(type_: &str, properties: &str) -> String {
 /// Returns the values of a record's only field, as text.
 #[track_caller]
 fn values(type_: &str, count: usize) -> Vec<String> {
-    let (mut generator, mut random) = (generator(type_).unwrap(), StdRng::seed_from_u64(1));
+    let mut generator = generator(type_).unwrap();
+    let mut random = StdRng::seed_from_u64(1);
     let mut value = || {
         let record = generator.record(&mut random).unwrap();
         generator.schema().validate(&record).unwrap();

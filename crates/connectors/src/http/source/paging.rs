@@ -181,7 +181,8 @@ impl Paging {
         let missing = |key: &str, pointer: &str| {
             refusal(key, format!("is `{pointer}`, which a record does not have"))
         };
-        let (mut checksums, mut offsets) = (Vec::new(), Vec::new());
+        let mut checksums = Vec::new();
+        let mut offsets = Vec::new();
         for item in &items {
             let id = json::find(item, &self.id_pointer)
                 .ok_or_else(|| missing("mainstem.id.json.pointer", &self.id_pointer))?;
@@ -260,7 +261,9 @@ impl Paging {
 
     /// Returns what is new in the page at `from`.
     pub(super) fn advance(&self, from: &Position, page: Page) -> Result<Batch> {
-        let (count, mut end, mut warning) = (page.items.len(), from.clone(), None);
+        let count = page.items.len();
+        let mut end = from.clone();
+        let mut warning = None;
         let mut notice = page.lacks_data.then_some(NO_DATA);
         if let Some(&checksum) = page
             .checksums
@@ -329,10 +332,8 @@ fn follow_chain(
     {
         return (None, Some(UNORDERED));
     }
-    let (may_be_full, previous) = (
-        offsets.len() >= end.page_size,
-        offsets.iter().rfind(|offset| *offset != last),
-    );
+    let may_be_full = offsets.len() >= end.page_size;
+    let previous = offsets.iter().rfind(|offset| *offset != last);
     let has_ties = is_time(last) || offsets.windows(2).any(|pair| pair[0] == pair[1]);
     // More records can have the last offset, and a service that begins behind it would skip them.
     if let Some(previous) =

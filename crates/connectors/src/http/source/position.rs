@@ -63,7 +63,8 @@ impl Position {
         let count = |key: &str| usize::try_from(stored.get(key)?.as_u64()?).ok();
         let checksum = |text: &str| u64::from_str_radix(text, 16).ok();
         let last = || {
-            let (request, index) = (text("last_request")?.to_owned(), count("last_index")?);
+            let request = text("last_request")?.to_owned();
+            let index = count("last_index")?;
             Some(LastRecord {
                 request,
                 index,

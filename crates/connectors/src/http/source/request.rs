@@ -27,10 +27,8 @@ impl Service {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let mut client = settings::client(config)?;
         client.max_response_bytes = config.count("mainstem.response.max.bytes");
-        let (url, has_cursors) = (
-            config.string("url"),
-            choice::is(config, "http.offset.mode", "CURSOR_PAGINATION"),
-        );
+        let url = config.string("url");
+        let has_cursors = choice::is(config, "http.offset.mode", "CURSOR_PAGINATION");
         let link_prefix = url
             .strip_suffix(OFFSET)
             .filter(|prefix| has_cursors && !prefix.ends_with('='));

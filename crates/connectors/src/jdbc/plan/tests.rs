@@ -70,10 +70,8 @@ fn record(key: Value, value: Value) -> SinkRecord {
 
 /// Shows the change, its columns and its values, or why there is none.
 fn plan(rules: &Rules, record: &SinkRecord) -> String {
-    let (table, place) = (
-        rules.table("users").expect("it is a name"),
-        Coordinates::new(record, rules.key_mode),
-    );
+    let table = rules.table("users").expect("it is a name");
+    let place = Coordinates::new(record, rules.key_mode);
     match rules
         .row(&table, record, None, &place)
         .and_then(|row| row.fit(Some(&users()), &rules.zone, None))
@@ -344,11 +342,10 @@ fn neighbours_are_written_together() {
 
 #[test]
 fn rows_of_the_same_shape_are_recognised() {
-    let (rules, record) = (rules(), record(Value::Null, person()));
-    let (table, place) = (
-        rules.table("users").expect("it is a name"),
-        Coordinates::new(&record, rules.key_mode),
-    );
+    let rules = rules();
+    let record = record(Value::Null, person());
+    let table = rules.table("users").expect("it is a name");
+    let place = Coordinates::new(&record, rules.key_mode);
     let row = rules
         .row(&table, &record, None, &place)
         .expect("it has fields");

@@ -268,10 +268,8 @@ fn check_review(url: &str, more: &[(&str, &str)], expected: &str) {
 
 #[test]
 fn parameters_are_obeyed_named_or_refused() {
-    let (postgres, mariadb) = (
-        |query: &str| format!("jdbc:postgresql://db/a?{query}"),
-        |query: &str| format!("jdbc:mariadb://db/a?{query}"),
-    );
+    let postgres = |query: &str| format!("jdbc:postgresql://db/a?{query}");
+    let mariadb = |query: &str| format!("jdbc:mariadb://db/a?{query}");
     let refused = |name: &str| format!("cannot use `connection.url`: parameter `{name}`");
     check_review(
         &postgres("sslMode=require&targetServerType=primary&password=secret"),

@@ -81,7 +81,8 @@ async fn find_tables(
                 .selection
                 .contains(settings.access.address.dialect, table)?)
     };
-    let (mut found, mut others) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut others = Vec::new();
     for table in all {
         if selected(&table).map_err(DatabaseError::permanent)? {
             found.push(table.0);

@@ -148,7 +148,8 @@ impl History {
         select: &Select,
         position: i64,
     ) -> Result<Option<Witness>, Stop> {
-        let (began, epoch) = (Instant::now(), self.epoch);
+        let began = Instant::now();
+        let epoch = self.epoch;
         if self.paused_until.is_some_and(|until| began < until) {
             self.read_epoch(database, select).await?;
             if self.epoch == epoch {

@@ -310,7 +310,8 @@ impl Reader {
         select: &Select,
         settings: &Source,
     ) -> Result<Option<i64>, Stop> {
-        let (dialect, zone) = (settings.access.address.dialect, &settings.access.zone);
+        let dialect = settings.access.address.dialect;
+        let zone = &settings.access.zone;
         let mut empty = database.read(&select.columns()).await?;
         empty.next().await?;
         let is_zoned = |name: &String| {
@@ -498,7 +499,8 @@ impl Reader {
         room: usize,
         ready: &mut Vec<SourceRecord>,
     ) -> Result<(), Stop> {
-        let (mut bytes, mut previous) = (0, None::<Row>);
+        let mut bytes = 0;
+        let mut previous = None::<Row>;
         while let Some(reading) = &mut self.stream
             && ready.len() < settings.batch_rows
             && bytes < room.max(1)

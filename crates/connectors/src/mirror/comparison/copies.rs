@@ -42,13 +42,12 @@ impl Comparison {
         [source, target]: [&Logs; 2],
         report: &mut Report,
     ) -> Result<()> {
-        let (no_runs, mut doubtful, mut starts) =
-            (Runs::default(), Vec::new(), [Vec::new(), Vec::new()]);
+        let no_runs = Runs::default();
+        let mut doubtful = Vec::new();
+        let mut starts = [Vec::new(), Vec::new()];
         for (at, log) in source {
-            let (remote, runs) = (
-                self.topics.policy.remote_partition(at),
-                runs.get(at).unwrap_or(&no_runs),
-            );
+            let remote = self.topics.policy.remote_partition(at);
+            let runs = runs.get(at).unwrap_or(&no_runs);
             let (Some(copy), Some(position)) = (target.get(&remote), positions.get(at)) else {
                 continue;
             };
@@ -195,7 +194,8 @@ struct CopyStart<'a> {
 impl CopyStart<'_> {
     /// Whether the copy begins behind a record of the source. Compaction removes old offset syncs, and then the records decide.
     fn lacks(&self, record: &FirstRecord) -> bool {
-        let ([source, target], offset) = (self.logs, record.sample.offset);
+        let [source, target] = self.logs;
+        let offset = record.sample.offset;
         if offset >= self.next || self.runs.translate(offset) >= Some(target.start) {
             return false;
         }
@@ -244,14 +244,12 @@ mod tests {
             ([50, 41], Some(51), true),
             ([60, 51], None, false),
         ] {
-            let (logs, first) = (
-                starts.map(|start| Log {
-                    topic_id: None,
-                    start,
-                    end: 70,
-                }),
-                first_copy.map(record),
-            );
+            let logs = starts.map(|start| Log {
+                topic_id: None,
+                start,
+                end: 70,
+            });
+            let first = first_copy.map(record);
             let copy = CopyStart {
                 logs,
                 runs: &runs,

@@ -54,7 +54,8 @@ impl Comparison {
             let message = "is a share group, whose state is not copied; set its offsets, and add it to `groups.exclude`";
             report.add(Severity::Conflict, &group.group_id, message);
         }
-        let (in_target, mut count) = (groups_with_states(&self.topics.target, "target").await?, 0);
+        let in_target = groups_with_states(&self.topics.target, "target").await?;
+        let mut count = 0;
         let translations = if stage == Stage::Start {
             Translations::default()
         } else {
@@ -115,7 +116,8 @@ impl Comparison {
         known: &Translations,
         report: &mut Report,
     ) -> Result<()> {
-        let (target, no_runs) = (offsets(&self.topics.target, group).await?, Runs::default());
+        let target = offsets(&self.topics.target, group).await?;
+        let no_runs = Runs::default();
         for (at, upstream) in source {
             // Offsets can outlive their topic.
             let Some(log) = known.source.get(at) else {
@@ -172,7 +174,8 @@ impl Comparison {
     }
 
     async fn translations(&self) -> Result<Translations> {
-        let (policy, mut checkpoints) = (&self.topics.policy, Checkpoints::new());
+        let policy = &self.topics.policy;
+        let mut checkpoints = Checkpoints::new();
         self.target
             .read_topic(&policy.checkpoints_topic(), &mut |record| {
                 if let Some((group, at, checkpoint)) = read_checkpoint(record) {
@@ -180,7 +183,8 @@ impl Comparison {
                 }
             })
             .await?;
-        let (runs, [source, target]) = (self.runs().await?, self.logs().await?);
+        let runs = self.runs().await?;
+        let [source, target] = self.logs().await?;
         Ok(Translations {
             runs,
             checkpoints,
@@ -196,10 +200,8 @@ impl Comparison {
         } else {
             &self.target
         };
-        let (topic, mut runs) = (
-            self.topics.policy.offset_syncs_topic(is_in_source),
-            BTreeMap::<_, Runs>::new(),
-        );
+        let topic = self.topics.policy.offset_syncs_topic(is_in_source);
+        let mut runs = BTreeMap::<_, Runs>::new();
         cluster
             .read_topic(&topic, &mut |record| {
                 if let Some((at, run)) = read_offset_sync(record) {

@@ -114,10 +114,8 @@ impl Comparison {
             .keys()
             .filter_map(|at| Some((at.clone(), positions.get(at)?.history.sample?)))
             .collect_map();
-        let (diverged, purged) = (
-            self.source.diverged(&samples).await?,
-            Patterns::purged_topics(&self.config)?,
-        );
+        let diverged = self.source.diverged(&samples).await?;
+        let purged = Patterns::purged_topics(&self.config)?;
         for (at, log) in source {
             let Some(copy) = target.get(&self.topics.policy.remote_partition(at)) else {
                 report.add(Severity::Waiting, &at.to_string(), "is not in the target");
@@ -167,11 +165,9 @@ impl Comparison {
 
     /// Reads the offsets that the flow's worker has committed.
     async fn positions(&self) -> Result<Positions> {
-        let (policy, settings, mut positions) = (
-            &self.topics.policy,
-            self.config.settings(),
-            Positions::new(),
-        );
+        let policy = &self.topics.policy;
+        let settings = self.config.settings();
+        let mut positions = Positions::new();
         let partition = |record: &ConsumedRecord| {
             let (connector, key): (String, Document) =
                 serde_json::from_slice(record.key.as_ref()?).ok()?;

@@ -11,7 +11,8 @@ pub(super) const TOPIC: &str = "_schemas";
 
 impl Comparison {
     pub(super) async fn compare_schemas(&self, report: &mut Report) -> Result<()> {
-        let (mut source, mut clash) = (BTreeMap::<_, Vec<_>>::new(), None);
+        let mut source = BTreeMap::<_, Vec<_>>::new();
+        let mut clash = None;
         let mut note = |record: &ConsumedRecord| {
             if let Some((id, schema)) = read_schema(record) {
                 source.entry(id).or_default().push(schema);

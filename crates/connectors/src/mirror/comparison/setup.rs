@@ -28,10 +28,8 @@ impl Comparison {
         report: &mut Report,
     ) -> Result<String> {
         let copies = list(&self.topics.target, "list the topics of the target").await?;
-        let (copies, mut count) = (
-            copies.iter().map(|copy| (&*copy.name, copy)).collect_map(),
-            0,
-        );
+        let copies = copies.iter().map(|copy| (&*copy.name, copy)).collect_map();
+        let mut count = 0;
         let mut waiting = BTreeSet::new();
         for topic in self.copied_topics().await? {
             let wanted = settings(&self.topics.source, &topic.name).await?;
@@ -96,10 +94,8 @@ impl Comparison {
                 return Ok("the source has no ACLs".to_owned());
             }
         };
-        let (topics, groups) = (
-            self.copied_topics().await?,
-            Filter::groups(&self.checkpoints)?,
-        );
+        let topics = self.copied_topics().await?;
+        let groups = Filter::groups(&self.checkpoints)?;
         let is_moved = |pattern: &ResourcePattern| match pattern.resource_type {
             AclResourceType::Topic => {
                 self.topics.is_copied(&pattern.name)
@@ -163,14 +159,16 @@ impl Comparison {
 }
 
 fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Report) {
-    let (wanted, present) = (topic.partitions.len(), copy.partitions.len());
+    let wanted = topic.partitions.len();
+    let present = copy.partitions.len();
     if present > wanted {
         let message = format!(
             "has {wanted} partitions, and {present} in the target, where new records would not follow their keys"
         );
         report.add(Severity::Conflict, &topic.name, &message);
     }
-    let (wanted, present) = (replication_factor(topic), replication_factor(copy));
+    let wanted = replication_factor(topic);
+    let present = replication_factor(copy);
     if present < wanted {
         report.add(
             Severity::Note,

@@ -47,10 +47,8 @@ pub(super) enum Verification {
 }
 
 pub(super) fn assigned(config: &Config) -> Result<Partitions> {
-    let (policy, purged) = (
-        ReplicationPolicy::new(config),
-        Patterns::purged_topics(config)?,
-    );
+    let policy = ReplicationPolicy::new(config);
+    let purged = Patterns::purged_topics(config)?;
     let partition = |name: &str| {
         let (topic, index) = name.rsplit_once('-')?;
         let at = TopicPartition::new(topic, index.parse().ok()?);
@@ -87,7 +85,10 @@ pub(super) fn pass_gaps(
     accepted: &AcceptedLosses,
     reset: OnOutOfRange,
 ) -> Result<u64> {
-    let (mut gaps, mut losses, mut id, mut deleted) = (Vec::new(), Vec::new(), String::new(), 0);
+    let mut gaps = Vec::new();
+    let mut losses = Vec::new();
+    let mut id = String::new();
+    let mut deleted = 0;
     for (at, partition) in partitions {
         let (Some(position), Some(log)) = (partition.position(), now.source.get(at)) else {
             continue;
@@ -145,7 +146,8 @@ impl Partition {
         batch: FetchedBatch,
         copies: &mut Vec<SourceRecord>,
     ) -> Result<u64> {
-        let (mut history, mut bytes) = (String::new(), 0);
+        let mut history = String::new();
+        let mut bytes = 0;
         for record in batch.into_records() {
             let record =
                 record.map_err(|error| Error::new("cannot read the source").because(error))?;

@@ -115,7 +115,8 @@ impl<'a> Reader<'a> {
     }
 
     fn document(&mut self, depth: usize) -> Option<Document> {
-        let (mut elements, mut fields) = (self.elements(depth)?, Vec::new());
+        let mut elements = self.elements(depth)?;
+        let mut fields = Vec::new();
         while let Some([tag]) = elements.fixed::<1>() {
             let name = elements.name()?;
             let is_batch = self.mode == Mode::Response
@@ -132,7 +133,8 @@ impl<'a> Reader<'a> {
     }
 
     fn array(&mut self, depth: usize, is_batch: bool) -> Option<Bson> {
-        let (mut elements, mut items) = (self.elements(depth)?, Vec::new());
+        let mut elements = self.elements(depth)?;
+        let mut items = Vec::new();
         while let Some([tag]) = elements.fixed::<1>() {
             elements.name()?;
             items.push(if is_batch {
@@ -151,7 +153,8 @@ impl<'a> Reader<'a> {
             3 => Bson::Document(self.document(depth)?),
             4 => self.array(depth, false)?,
             5 => {
-                let (length, [subtype]) = (self.length()?, self.fixed::<1>()?);
+                let length = self.length()?;
+                let [subtype] = self.fixed::<1>()?;
                 let start = if subtype == OLD_BINARY { 4 } else { 0 };
                 Bson::Binary(subtype, self.take(length)?.get(start..)?.into())
             }

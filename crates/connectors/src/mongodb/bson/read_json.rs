@@ -96,7 +96,8 @@ impl<'a> Parser<'a> {
         /// Up to this size, a search for a repeated name is faster than an index.
         const SMALL: usize = 64;
         self.take(1)?;
-        let (mut fields, mut later) = (Vec::<(Text, Bson)>::new(), HashMap::new());
+        let mut fields = Vec::<(Text, Bson)>::new();
+        let mut later = HashMap::new();
         while !self.skip(b'}') {
             let name = match self.peek()? {
                 quote @ (b'"' | b'\'') => self.string(quote)?,

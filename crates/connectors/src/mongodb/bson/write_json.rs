@@ -136,7 +136,8 @@ impl JsonStyle {
         let is_strict = self.dialect == Dialect::Strict;
         match value {
             Bson::Binary(subtype, bytes) => {
-                let (bytes, subtype) = (BASE64_STANDARD.encode(bytes), format!("{subtype:02X}"));
+                let bytes = BASE64_STANDARD.encode(bytes);
+                let subtype = format!("{subtype:02X}");
                 if is_strict {
                     return Document::of("$binary", bytes).with("$type", subtype);
                 }
@@ -173,7 +174,9 @@ impl JsonStyle {
 
 /// Gives each field and item of a compact text its own line.
 pub(in crate::mongodb) fn indent(json: &str) -> String {
-    let (mut out, mut depth, mut previous) = (String::new(), 0_usize, ' ');
+    let mut out = String::new();
+    let mut depth = 0_usize;
+    let mut previous = ' ';
     let mut characters = json.chars();
     while let Some(character) = characters.next() {
         let closes = matches!(character, '}' | ']');

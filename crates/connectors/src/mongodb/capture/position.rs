@@ -102,7 +102,8 @@ impl OffsetFormat {
     }
 
     pub(in crate::mongodb) fn write(self, position: &Position) -> Option<SourceOffset> {
-        let (token, time) = (position.token.as_ref()?, position.time().unwrap_or(0));
+        let token = position.token.as_ref()?;
+        let time = position.time().unwrap_or(0);
         let mut fields: Vec<(&str, Json)> = match self {
             Self::MongoDb => vec![("_id", JsonStyle::RELAXED.document(token).into())],
             Self::Debezium => vec![

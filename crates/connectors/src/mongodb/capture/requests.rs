@@ -167,7 +167,8 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
     if !scope.collection.is_empty() {
         return Ok(vec![scope.clone()]);
     }
-    let (mut databases, mut found) = (vec![scope.database.clone()], Vec::new());
+    let mut databases = vec![scope.database.clone()];
+    let mut found = Vec::new();
     if scope.database.is_empty() {
         let response = client
             .run(Request::admin("listDatabases").with("nameOnly", true))

@@ -259,7 +259,8 @@ impl Task {
 
     /// Converts documents of the cursor's batch.
     fn drain(&mut self, room: usize) -> Result<Vec<SourceRecord>> {
-        let (mut records, mut bytes) = (Vec::from_iter(self.last_copied.take()), 0);
+        let mut records = Vec::from_iter(self.last_copied.take());
+        let mut bytes = 0;
         let limit = records.len() + self.plan.max_poll_records;
         while bytes <= room
             && records.len() < limit

@@ -136,10 +136,8 @@ fn prove(
         ),
         _ => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
     };
-    let (nonce, iterations) = (
-        attribute(challenge, "r=")?,
-        attribute(challenge, "i=")?.parse::<NonZeroU32>().ok()?,
-    );
+    let nonce = attribute(challenge, "r=")?;
+    let iterations = attribute(challenge, "i=")?.parse::<NonZeroU32>().ok()?;
     if !nonce.starts_with(attribute(first, "r=")?)
         || !(4096..=1_000_000).contains(&iterations.get())
     {
@@ -159,10 +157,8 @@ fn prove(
             .as_ref()
             .to_vec()
     };
-    let (client_key, transcript) = (
-        sign(&salted, "Client Key"),
-        format!("{first},{challenge},c=biws,r={nonce}"),
-    );
+    let client_key = sign(&salted, "Client Key");
+    let transcript = format!("{first},{challenge},c=biws,r={nonce}");
     let signature = sign(
         digest::digest(mac.digest_algorithm(), &client_key).as_ref(),
         &transcript,

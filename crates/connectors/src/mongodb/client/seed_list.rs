@@ -123,7 +123,8 @@ fn records(query: &[u8], response: &[u8], kind: u8) -> Option<Vec<String>> {
     if !response.starts_with(&query[..2]) || !matches!(number(2)? & 15, 0 | 3) {
         return None;
     }
-    let (mut at, mut found) = (query.len(), Vec::new());
+    let mut at = query.len();
+    let mut found = Vec::new();
     for _ in 0..number(6)? {
         let header = name(response, at)?.1;
         let data = header + 10;
@@ -150,7 +151,8 @@ fn text(mut data: &[u8]) -> Option<String> {
 
 /// Returns a name, which may be compressed, and the position behind it.
 fn name(response: &[u8], mut at: usize) -> Option<(String, usize)> {
-    let (mut labels, mut end) = (Vec::<&str>::new(), None);
+    let mut labels = Vec::<&str>::new();
+    let mut end = None;
     for _ in 0..255 {
         match usize::from(*response.get(at)?) {
             0 => return Some((labels.join(".").to_ascii_lowercase(), end.unwrap_or(at + 1))),

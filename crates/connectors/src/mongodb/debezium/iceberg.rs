@@ -58,7 +58,8 @@ impl EventExpansion {
                 .map(read_json::document)
                 .transpose()
         };
-        let (before, after) = (parse("before")?, parse("after")?);
+        let before = parse("before")?;
+        let after = parse("after")?;
         if after.is_some() {
             return Ok([before, after]);
         }
@@ -126,15 +127,14 @@ impl Transformation for EventExpansion {
                 ..record
             }));
         }
-        let (id, name) = (
-            record.key.get("id").and_then(|it| it.value.as_str()),
-            record.value.schema.as_ref().and_then(|it| it.name()),
-        );
+        let id = record.key.get("id").and_then(|it| it.value.as_str());
+        let name = record.value.schema.as_ref().and_then(|it| it.name());
         let (id, name) = id.zip(name).ok_or_else(|| {
             Error::new("MongoDebeziumTransform needs Debezium's events with their keys and schemas")
         })?;
         let id = read_json::value(id)?;
-        let (mut builder, mut values) = (Schema::structure(), Vec::new());
+        let mut builder = Schema::structure();
+        let mut values = Vec::new();
         for (field, image) in ["before", "after"]
             .into_iter()
             .zip(self.images(&record.value, &id)?)

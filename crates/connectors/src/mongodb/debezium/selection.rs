@@ -22,10 +22,8 @@ impl Snapshot {
     fn of_config(config: &Config) -> Result<Self> {
         const COLLECTIONS: &str = "snapshot.include.collection.list";
         const QUERIES: &str = "snapshot.collection.filter.overrides";
-        let (texts, mut queries) = (
-            config.with_prefix("snapshot.collection.filter.overrides."),
-            Vec::new(),
-        );
+        let texts = config.with_prefix("snapshot.collection.filter.overrides.");
+        let mut queries = Vec::new();
         for name in config.list(QUERIES) {
             let query = texts
                 .get(name)
@@ -45,7 +43,8 @@ impl Snapshot {
     }
 
     fn of_signal(data: &str) -> Result<Self> {
-        let (data, mut queries) = (read_json::document(data)?, Vec::new());
+        let data = read_json::document(data)?;
+        let mut queries = Vec::new();
         let names: Vec<&str> = data
             .items("data-collections")
             .iter()

@@ -82,7 +82,8 @@ impl Structs {
             name_of_after.unwrap_or(name.trim_end_matches(".Envelope")),
             document,
         )?;
-        let (mut builder, mut values) = (Schema::structure().field("after", schema), vec![after]);
+        let mut builder = Schema::structure().field("after", schema);
+        let mut values = vec![after];
         for (name, field) in event.view().fields() {
             if let Some(schema) = field.schema.filter(|_| name.as_str() != "after") {
                 builder = builder.field(name.clone(), Arc::clone(schema));

@@ -181,10 +181,8 @@ impl NewDocumentState {
 
 impl Transformation for NewDocumentState {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        let (is_tombstone, operation) = (
-            record.value.value.is_null(),
-            record.value.get("op").and_then(|it| it.value.as_str()),
-        );
+        let is_tombstone = record.value.value.is_null();
+        let operation = record.value.get("op").and_then(|it| it.value.as_str());
         if !is_tombstone && operation.is_none() {
             return Ok(Some(record));
         }

@@ -86,7 +86,8 @@ impl Batch {
         if let Some(error) = failure.or(response.document("writeConcernError")) {
             return Err(Error::new(describe(error)));
         }
-        let (mut refused, mut tried) = (Vec::new(), self.records.len());
+        let mut refused = Vec::new();
+        let mut tried = self.records.len();
         for error in response
             .items("writeErrors")
             .iter()

@@ -118,14 +118,12 @@ impl History {
         let entry = response
             .timestamp("opTime.ts")
             .filter(|_| self.can_read_oplog);
-        let (mut end, mut upserts) = (
-            0,
-            response
-                .items("upserted")
-                .iter()
-                .filter_map(Bson::as_document)
-                .peekable(),
-        );
+        let mut end = 0;
+        let mut upserts = response
+            .items("upserted")
+            .iter()
+            .filter_map(Bson::as_document)
+            .peekable();
         for run in partitions.chunk_by(|a, b| a == b) {
             end += run.len() as i64;
             let last =

@@ -200,7 +200,8 @@ fn rename(document: &mut Document, parent: &str, rules: &[Renaming]) -> Result<(
 }
 
 fn new_name(parent: &str, old: &str, rules: &[Renaming]) -> Result<String, java::Error> {
-    let (whole, mut new) = (format!("{parent}.{old}"), old.to_owned());
+    let whole = format!("{parent}.{old}");
+    let mut new = old.to_owned();
     for rule in rules {
         match rule {
             Renaming::Exact { path, name } if *path == whole => new.clone_from(name),

@@ -48,7 +48,8 @@ fn covers_all_of(step: &str, name: &str) -> bool {
 /// As in the original, the name of a nested document allows none of its fields.
 fn allow(document: &mut Document, paths: &[&str]) {
     document.0.retain_mut(|(name, value)| {
-        let (name, steps) = (name.as_str(), paths.iter().map(|path| split(path)));
+        let name = name.as_str();
+        let steps = paths.iter().map(|path| split(path));
         if steps.clone().any(|(step, _)| covers_all_of(step, name)) {
             return true;
         }

@@ -84,10 +84,8 @@ impl Strategy {
                 Document::of("$set", document),
             ),
             Self::UpdateWithTimes(identity) => {
-                let (filter, now) = (
-                    identity.filter(document.remove("_id"), ids)?,
-                    Bson::Date(jiff::Timestamp::now().as_millisecond()),
-                );
+                let filter = identity.filter(document.remove("_id"), ids)?;
+                let now = Bson::Date(jiff::Timestamp::now().as_millisecond());
                 let set = Document::of("$set", document.with("_modifiedTS", now.clone()));
                 upsert(
                     filter,

@@ -67,10 +67,8 @@ impl Topic {
         let mut settings = config.settings().clone();
         settings.extend(config.with_prefix(&format!("{OVERRIDE}{name}.")));
         let config = ConfigDef::of(topic_keys()).parse(&settings)?;
-        let (ids, delete) = (
-            IdStrategy::new(&config)?,
-            Strategy::new(&config, "delete.writemodel.strategy")?,
-        );
+        let ids = IdStrategy::new(&config)?;
+        let delete = Strategy::new(&config, "delete.writemodel.strategy")?;
         let can_delete = ids.is_from_key() && matches!(delete, Strategy::Delete(_));
         if config.boolean(DELETES) && !can_delete {
             return Err(invalid(

@@ -61,10 +61,8 @@ impl Records {
             return Err(Error::new("a record with a name is expected"));
         };
         let name = full_name(name, record.text("namespace").unwrap_or(namespace));
-        let (mut builder, namespace) = (
-            Schema::structure(),
-            name.rsplit_once('.').unwrap_or_default().0,
-        );
+        let mut builder = Schema::structure();
+        let namespace = name.rsplit_once('.').unwrap_or_default().0;
         for field in record.items("fields") {
             let parts = field
                 .as_document()

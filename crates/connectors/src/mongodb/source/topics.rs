@@ -21,7 +21,8 @@ pub(super) struct Topics {
 impl Topics {
     pub(super) fn new(config: &Config) -> Result<Self> {
         const MAP: &str = "topic.namespace.map";
-        let (mut map, mut templates) = (object(config, MAP)?.unwrap_or_default(), Vec::new());
+        let mut map = object(config, MAP)?.unwrap_or_default();
+        let mut templates = Vec::new();
         map.0.retain(|(_, topic)| topic.as_str() != Some(""));
         for (name, topic) in &map.0 {
             let topic = topic

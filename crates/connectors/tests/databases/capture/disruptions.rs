@@ -52,10 +52,8 @@ impl Numbers {
 
 impl System for Numbers {
     fn settings(&self) -> Settings {
-        let ((server, name), port) = (
-            parts(&self.database),
-            self.relay.address().port().to_string(),
-        );
+        let (server, name) = parts(&self.database);
+        let port = self.relay.address().port().to_string();
         let url = server
             .direct_address(name)
             .replace(&server.port.to_string(), &port);
@@ -96,10 +94,8 @@ impl System for Numbers {
             Recreate => self.create_table().await,
             Silence => self.relay.silence_open_connections(),
             OtherCluster if self.connector != Connector::Sink => {
-                let (other, name) = (
-                    database(self.which).await,
-                    parts(&self.database).1.to_owned(),
-                );
+                let other = database(self.which).await;
+                let name = parts(&self.database).1.to_owned();
                 other.run(&format!("CREATE DATABASE {name}")).await;
                 self.database = Database::Server {
                     server: parts(&other).0,
@@ -260,15 +256,11 @@ async fn a_silent_connection_is_noticed() {
 async fn a_sink_warns_if_the_row_of_its_last_commit_is_gone() {
     let database = Database::new(Which::Sqlite).await;
     database.run("CREATE TABLE t (id int PRIMARY KEY)").await;
-    let (settings, mut committed) = (
-        runner::settings(&database, &[("pk.mode", "record_value")]),
-        connect_api::loss::CommittedPosition::default(),
-    );
+    let settings = runner::settings(&database, &[("pk.mode", "record_value")]);
+    let mut committed = connect_api::loss::CommittedPosition::default();
     for (id, warnings) in [(1, 0), (2, 0), (3, 1)] {
-        let (mut sink, records) = (
-            runner::sink(&settings).await,
-            [runner::json("t", id, [("id", id.into())])],
-        );
+        let mut sink = runner::sink(&settings).await;
+        let records = [runner::json("t", id, [("id", id.into())])];
         sink.restore(&records[0].at, &committed);
         sink.put(&records).await.unwrap();
         assert_eq!(sink.progress().warnings.len(), warnings);

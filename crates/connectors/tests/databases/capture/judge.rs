@@ -185,10 +185,8 @@ fn file(name: &str) -> PathBuf {
 }
 
 async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
-    let (database, text) = (
-        database(which).await,
-        fs::read_to_string(file(&format!("{script}.sql"))).unwrap(),
-    );
+    let database = database(which).await;
+    let text = fs::read_to_string(file(&format!("{script}.sql"))).unwrap();
     let mut steps = text.split("-- step\n");
     database
         .run(&format!(
@@ -196,10 +194,12 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
             steps.next().unwrap()
         ))
         .await;
-    let (settings, name) = (settings(&database, more), parts(&database).1);
+    let settings = settings(&database, more);
+    let name = parts(&database).1;
     let mut debezium = Debezium::start(&settings, None);
-    let (mut capture, mut ours, mut theirs) =
-        (Capture::new(&settings).await, Vec::new(), Vec::new());
+    let mut capture = Capture::new(&settings).await;
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
     for (number, step) in (0..).zip([""].into_iter().chain(steps)) {
         if number > 0 {
             database.run(step).await;

@@ -75,10 +75,8 @@ impl Worker {
 
     async fn put(&self, name: &str, mut settings: Settings) {
         settings.extend(pairs(&[("name", name)]));
-        let (path, body) = (
-            format!("/connectors/{name}/config"),
-            serde_json::to_string(&settings).unwrap(),
-        );
+        let path = format!("/connectors/{name}/config");
+        let body = serde_json::to_string(&settings).unwrap();
         let started = Instant::now();
         loop {
             let response = web::Client::new()
@@ -129,7 +127,8 @@ async fn write(source: &Database, is_done: &AtomicBool) {
 
 async fn the_copy_ends_equal(kind: Kind) {
     let source = Database::on(Box::leak(Box::new(start(kind)))).await;
-    let (server, target) = (parts(&source).0, Database::new(Which::Postgres).await);
+    let server = parts(&source).0;
+    let target = Database::new(Which::Postgres).await;
     let rows: Vec<_> = (0..ROWS).map(|id| format!("({id}, 0)")).collect();
     source
         .run(&format!(
@@ -144,7 +143,8 @@ async fn the_copy_ends_equal(kind: Kind) {
         ("group.min.session.timeout.ms", "1000"),
         ("group.initial.rebalance.delay.ms", "0"),
     ]);
-    let (folder, is_done) = (tempfile::tempdir().unwrap(), AtomicBool::new(false));
+    let folder = tempfile::tempdir().unwrap();
+    let is_done = AtomicBool::new(false);
     let topic = format!("shop.{}.items", namespace(&source));
     let count = async |condition| {
         target

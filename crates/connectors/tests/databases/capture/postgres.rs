@@ -138,10 +138,8 @@ async fn a_gap_fails_the_task_unless_the_settings_say_what_to_do() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn the_statements_that_the_check_prints_fix_the_problems() {
     let database = database(Which::Postgres).await;
-    let (user, password) = (
-        format!("{}_reader", parts(&database).1),
-        PASSWORD.replace('\'', "''"),
-    );
+    let user = format!("{}_reader", parts(&database).1);
+    let password = PASSWORD.replace('\'', "''");
     database
         .run(&format!(
             "{NOTES} CREATE TABLE keyless (n int); CREATE USER {user} PASSWORD '{password}'"

@@ -143,7 +143,9 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
         r#"{{"data-collections": ["{table}"], "additional-conditions": [{{"data-collection": "{table}", "filter": "id < 50"}}]}}"#
     );
     database.run(&format!("INSERT INTO signals VALUES ('0', 'execute-snapshot', 'no JSON'), ('1', 'execute-snapshot', '{data}')")).await;
-    let (mut state, mut reads, deadline) = (BTreeMap::new(), Vec::new(), Instant::now() + TIMEOUT);
+    let mut state = BTreeMap::new();
+    let mut reads = Vec::new();
+    let deadline = Instant::now() + TIMEOUT;
     for round in 1.. {
         database
             .run(&format!(

@@ -36,11 +36,9 @@ struct Run {
 impl Run {
     async fn step(&mut self) {
         self.version += 1;
-        let (version, server, table) = (
-            self.version,
-            parts(&self.database).0,
-            TABLES[self.random.random_range(0..2)],
-        );
+        let version = self.version;
+        let server = parts(&self.database).0;
+        let table = TABLES[self.random.random_range(0..2)];
         let [id, other] =
             [(); 2].map(|()| self.random.random_range(0..self.partitions * PARTITION_IDS));
         let update =
@@ -118,10 +116,8 @@ impl Run {
     }
 
     async fn add_partition(&mut self) {
-        let (from, to) = (
-            self.partitions * PARTITION_IDS,
-            (self.partitions + 1) * PARTITION_IDS,
-        );
+        let from = self.partitions * PARTITION_IDS;
+        let to = (self.partitions + 1) * PARTITION_IDS;
         self.partitions += 1;
         self.define(&match self.which {
             Which::Postgres => {
@@ -240,13 +236,11 @@ async fn the_copy_equals_the_source_or_the_task_says_why(which: Which) {
         }
         _ => format!("(PARTITION p0 VALUES LESS THAN ({PARTITION_IDS}))"),
     };
-    let (columns, rows) = (
-        "(id int PRIMARY KEY, version int)",
-        (0..PARTITION_IDS)
-            .map(|id| format!("({id}, 0)"))
-            .collect::<Vec<_>>()
-            .join(","),
-    );
+    let columns = "(id int PRIMARY KEY, version int)";
+    let rows = (0..PARTITION_IDS)
+        .map(|id| format!("({id}, 0)"))
+        .collect::<Vec<_>>()
+        .join(",");
     database.run(&format!(
         "CREATE TABLE items {columns}; CREATE TABLE ghost {columns}; CREATE TABLE marks {columns}; CREATE TABLE parts {columns} PARTITION BY RANGE (id) {first};
              CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32), data text);

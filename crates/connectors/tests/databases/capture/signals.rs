@@ -6,7 +6,8 @@ use std::{collections::BTreeMap, time::Instant};
 use testkit::TestBroker;
 
 async fn send(cluster: &Cluster, partition: i32, key: &str, value: &str) {
-    let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+    let key = Some(key.as_bytes());
+    let value = Some(value.as_bytes());
     let record = Record {
         topic: "shop-signal",
         partition: Some(partition),
@@ -25,7 +26,8 @@ async fn send(cluster: &Cluster, partition: i32, key: &str, value: &str) {
 }
 
 async fn a_signal_from_kafka_is_obeyed_once_and_needs_no_table(which: Which) {
-    let (database, broker) = (database(which).await, TestBroker::start());
+    let database = database(which).await;
+    let broker = TestBroker::start();
     let rows: Vec<_> = (0..40).map(|id| format!("({id}, 0)")).collect();
     let tables = "CREATE TABLE notes (id int PRIMARY KEY, round int); CREATE TABLE other (id int PRIMARY KEY); INSERT INTO other VALUES (1);";
     database
@@ -73,7 +75,9 @@ async fn a_signal_from_kafka_is_obeyed_once_and_needs_no_table(which: Which) {
     send(&cluster, 1, "shop", &signal("notes")).await;
 
     let mut capture = Capture::new(&settings).await;
-    let (mut state, mut reads, deadline) = (BTreeMap::new(), Vec::new(), Instant::now() + TIMEOUT);
+    let mut state = BTreeMap::new();
+    let mut reads = Vec::new();
+    let deadline = Instant::now() + TIMEOUT;
     for round in 1.. {
         database
             .run(&format!(

@@ -71,10 +71,8 @@ async fn write(sink: &mut dyn SinkTask, records: &[SourceRecord]) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_table_that_the_sink_creates_stays_equal_in_postgres() {
-    let (source, target) = (
-        database(Which::Postgres).await,
-        database(Which::Postgres).await,
-    );
+    let source = database(Which::Postgres).await;
+    let target = database(Which::Postgres).await;
     let table = "CREATE TABLE t (id int PRIMARY KEY, n numeric, p numeric(6,2), d date, tm time, tz timetz, ts timestamp(3), tsz timestamptz,
         i interval, u uuid, j jsonb, b bit(9), by bytea, a int[], note text DEFAULT 'x', big text NOT NULL); ALTER TABLE t ALTER big SET STORAGE EXTERNAL;
         INSERT INTO t VALUES (1, 1.25, 2.5, '2024-02-29', '13:14:15.123456', '01:02:03+00', 'infinity', '2024-02-29 13:14:15.5+02', '01:00:00.5',
@@ -185,15 +183,11 @@ async fn each_class_takes_events_without_schemas() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn the_manuals_example_keeps_a_copy_equal() {
     const MANUAL: &str = include_str!("../../../../../docs/connect/change-data-capture.md");
-    let (source, target) = (
-        database(Which::Postgres).await,
-        Database::new(Which::Sqlite).await,
-    );
+    let source = database(Which::Postgres).await;
+    let target = Database::new(Which::Sqlite).await;
     source.run("CREATE TABLE customers (id int PRIMARY KEY, name text DEFAULT 'x'); INSERT INTO customers VALUES (1, 'Ada'), (2, 'Bob')").await;
-    let (broker, folder) = (
-        TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]),
-        tempfile::tempdir().unwrap(),
-    );
+    let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
+    let folder = tempfile::tempdir().unwrap();
     let worker = pairs(&[
         ("bootstrap.servers", &broker.address().to_string()),
         (
@@ -243,7 +237,8 @@ async fn the_manuals_example_keeps_a_copy_equal() {
 
 /// Captures a value of each type, before and after an update beside it, and writes it into a column of the same type.
 async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &str)]) {
-    let (source, target) = (database(which).await, database(which).await);
+    let source = database(which).await;
+    let target = database(which).await;
     let definitions: Vec<_> = columns
         .iter()
         .enumerate()
@@ -283,10 +278,8 @@ async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &s
         &records,
     )
     .await;
-    let (copy, original) = (
-        target.rows("SELECT * FROM t").await,
-        source.rows("SELECT * FROM t").await,
-    );
+    let copy = target.rows("SELECT * FROM t").await;
+    let original = source.rows("SELECT * FROM t").await;
     for (copy, original) in copy[0].split('|').zip(original[0].split('|')) {
         assert!(
             copy == original,

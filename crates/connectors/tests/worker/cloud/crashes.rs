@@ -40,10 +40,8 @@ pub(super) struct Worker {
 impl Worker {
     pub(super) fn start(broker: &TestBroker, folder: &Path) -> Self {
         let port = testkit::free_port();
-        let (file, url) = (
-            folder.join(format!("{port}.properties")),
-            format!("http://127.0.0.1:{port}"),
-        );
+        let file = folder.join(format!("{port}.properties"));
+        let url = format!("http://127.0.0.1:{port}");
         fs::write(
             &file,
             format!(
@@ -90,10 +88,8 @@ impl Worker {
     }
 
     pub(super) async fn create(&self, name: &str, settings: &Settings) {
-        let (path, body) = (
-            format!("/connectors/{name}/config"),
-            serde_json::to_string(settings).unwrap(),
-        );
+        let path = format!("/connectors/{name}/config");
+        let body = serde_json::to_string(settings).unwrap();
         let started = Instant::now();
         loop {
             let response = Client::new()
@@ -132,17 +128,16 @@ fn no_record_is_lost_or_repeated() {
         ("group.min.session.timeout.ms", "1000"),
         ("group.initial.rebalance.delay.ms", "0"),
     ]);
-    let (folder, mut wire) = (tempfile::tempdir().unwrap(), broker.connect());
+    let folder = tempfile::tempdir().unwrap();
+    let mut wire = broker.connect();
     wire.create("orders", PARTITIONS);
     let mut workers = [
         Worker::start(&broker, folder.path()),
         Worker::start(&broker, folder.path()),
     ];
     let (snowflake, realtime) = runtime.block_on(async {
-        let (snowflake, realtime) = (
-            snowflake_server::start().await,
-            realtime_server::start().await,
-        );
+        let snowflake = snowflake_server::start().await;
+        let realtime = realtime_server::start().await;
         workers[0]
             .put("SnowflakeStreamingSinkConnector", snowflake.1)
             .await;
@@ -163,7 +158,8 @@ fn no_record_is_lost_or_repeated() {
     let mut written = 0;
     // Writes until all sinks have passed the records that exist now, so that each harm meets sinks at work.
     let mut write_until_progress = || {
-        let (goal, started) = (written + 1, Instant::now());
+        let goal = written + 1;
+        let started = Instant::now();
         while stored().iter().any(|numbers| numbers.len() < goal) {
             assert!(
                 started.elapsed() < TIMEOUT,

@@ -86,7 +86,8 @@ async fn each_record_is_one_document_beside_zombies() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
 async fn a_replaced_task_cannot_write_an_old_value() {
-    let (plugin, settings) = (firestore_sink(), settings("fenced"));
+    let plugin = firestore_sink();
+    let settings = settings("fenced");
     let version = |n: i64| records(n, &[(json!("key"), json!({"n": n}))]);
     let mut zombie = task(&plugin, &settings).await;
     zombie.put(&version(0)).await.unwrap();
@@ -293,10 +294,8 @@ async fn a_database_that_has_gone_back_is_a_warning() {
         name: "back".to_owned(),
         relay: Relay::start(host().parse().unwrap()).await,
     };
-    let (settings, batch) = (
-        project.settings(),
-        records(0, &[(json!("k"), json!({"n": 1}))]),
-    );
+    let settings = project.settings();
+    let batch = records(0, &[(json!("k"), json!({"n": 1}))]);
     let resume = async |task: &mut dyn SinkTask| {
         let mut committed = CommittedPosition::default();
         committed.bookmark = task.bookmark(&partition());

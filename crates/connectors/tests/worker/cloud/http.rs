@@ -265,10 +265,8 @@ async fn max_retries_gets_past_a_record_with_500_but_not_past_an_outage() {
         ("behavior.on.error", "log"),
     ];
     let (service, settings) = start("/", &[503, 503, 503, 500, 500], &more).await;
-    let (mut task, batch) = (
-        task(&http::sink(), &settings).await,
-        records(0, &[(json!(0), json!("a")), (json!(1), json!("b"))]),
-    );
+    let mut task = task(&http::sink(), &settings).await;
+    let batch = records(0, &[(json!(0), json!("a")), (json!(1), json!("b"))]);
     for _ in 0..4 {
         assert!(task.put(&batch).await.unwrap_err().is_retriable());
     }

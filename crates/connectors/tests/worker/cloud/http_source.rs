@@ -177,10 +177,8 @@ async fn another_history_is_a_loss_and_an_outage_is_none() {
 
 #[tokio::test]
 async fn validation_names_what_is_wrong() {
-    let (mut service, second) = (
-        Service::start(MODES[1]).await,
-        Service::start(MODES[1]).await,
-    );
+    let mut service = Service::start(MODES[1]).await;
+    let second = Service::start(MODES[1]).await;
     let other = second.settings();
     service.write(0..1).await;
     assert_eq!(findings(&source(), &service.settings()).await, "");
@@ -229,7 +227,8 @@ async fn a_failing_entity_does_not_hold_up_the_others() {
         .definition
         .parse(&with(service.settings(), &more))
         .unwrap();
-    let (mut task, room) = (create(&config).unwrap(), client::ByteCount::mib(1));
+    let mut task = create(&config).unwrap();
+    let room = client::ByteCount::mib(1);
     assert!(task.poll(room).await.unwrap_err().is_retriable());
     assert_eq!(task.poll(room).await.unwrap().len(), 1);
     assert!(task.progress().warnings[0].contains("of broken"));

@@ -16,10 +16,8 @@ fn blocks(language: &str) -> impl Iterator<Item = &str> {
 #[test]
 #[ignore = "needs the program; run by cargo xtask interop cloud"]
 fn a_table_reaches_snowflake_as_the_manual_says() {
-    let (runtime, folder) = (
-        tokio::runtime::Runtime::new().unwrap(),
-        tempfile::tempdir().unwrap(),
-    );
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let database = folder.path().join("shop.db");
     let mut python = Command::new("python3");
     python.args([

@@ -11,9 +11,8 @@ use serde_json::{Value, json};
 #[ignore = "needs openssl; run by cargo xtask interop cloud"]
 async fn a_record_that_comes_again_is_not_pushed_twice() {
     let (server, settings) = realtime_server::start().await;
-    let (settings, stored) = (with(settings, &[("insert.mode", "push")]), async || {
-        server.lock().unwrap().numbers()
-    });
+    let settings = with(settings, &[("insert.mode", "push")]);
+    let stored = async || server.lock().unwrap().numbers();
     check_sink_exactly_once(
         &realtime_sink(),
         &settings,
@@ -80,7 +79,8 @@ async fn only_bad_records_are_rejected() {
         (json!("d"), json!("refuse me")),
         (json!("e"), json!({"n": 5})),
     ];
-    let (batch, mut task) = (records(0, &batch), task(&realtime_sink(), &settings).await);
+    let batch = records(0, &batch);
+    let mut task = task(&realtime_sink(), &settings).await;
     for status in [
         StatusCode::TOO_MANY_REQUESTS,
         StatusCode::SERVICE_UNAVAILABLE,

@@ -181,8 +181,8 @@ async fn skipped_documents_and_placeholders_leave_a_trace() {
 async fn versions_of_a_lost_log_end_are_a_loss_and_then_give_way() {
     let (index, settings) = Index::start(&[]).await;
     let write = async |offset, is_truncated, accepted: &AcceptedLosses| {
-        let (mut task, mut committed) =
-            (task(&sink(), &settings).await, CommittedPosition::default());
+        let mut task = task(&sink(), &settings).await;
+        let mut committed = CommittedPosition::default();
         committed.is_truncated = is_truncated;
         task.accept_losses(accepted);
         task.identify_topic(

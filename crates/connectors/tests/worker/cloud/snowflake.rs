@@ -88,10 +88,8 @@ async fn rows_have_columns_or_content() {
 async fn tables_and_pipes_of_the_user_are_used() {
     let (server, settings) = snowflake_server::start().await;
     let settings = with(settings, &[("snowflake.autocreate.table.type", "none")]);
-    let (mut task, batch) = (
-        task(&sink(), &settings).await,
-        records(0, &[(json!(null), json!({"n": 0}))]),
-    );
+    let mut task = task(&sink(), &settings).await;
+    let batch = records(0, &[(json!(null), json!({"n": 0}))]);
     assert!(task.wants_exact_numbers());
     assert!(
         task.put(&batch)
@@ -216,7 +214,8 @@ async fn refused_rows_and_a_topic_that_begins_again_fail_the_task() {
         error.loss_id()
     );
 
-    let (mut second, mut accepted) = (task(&sink(), &settings).await, AcceptedLosses::default());
+    let mut second = task(&sink(), &settings).await;
+    let mut accepted = AcceptedLosses::default();
     accepted.insert(error.loss_id().unwrap());
     second.accept_losses(&accepted);
     assert_eq!(
@@ -315,7 +314,8 @@ async fn a_plain_token_counts_unless_the_log_was_truncated() {
             .rewind,
         [(partition(), 8)].into()
     );
-    let (mut last, mut committed) = (task(&sink(), &settings).await, CommittedPosition::default());
+    let mut last = task(&sink(), &settings).await;
+    let mut committed = CommittedPosition::default();
     committed.is_truncated = true;
     last.restore(&partition(), &committed);
     last.put(&batch(3)).await.unwrap();
@@ -389,10 +389,8 @@ async fn a_new_channel_goes_on_behind_the_classic_one() {
         .put(&batch(0))
         .await
     };
-    let (missing, found) = (
-        r#"{"ssv1_channel_found":false}"#,
-        r#"{"ssv1_channel_found":true,"migrated_offset":41}"#,
-    );
+    let missing = r#"{"ssv1_channel_found":false}"#;
+    let found = r#"{"ssv1_channel_found":true,"migrated_offset":41}"#;
     assert!(
         put("strict", missing)
             .await

@@ -55,7 +55,8 @@ pub(super) async fn serve<S: Send + 'static>(
 ) -> String {
     let state = state.clone();
     let handler = move |method, uri: Uri, headers, body: Bytes| async move {
-        let (path, query) = (uri.path().to_owned(), form(uri.query().unwrap_or("")));
+        let path = uri.path().to_owned();
+        let query = form(uri.query().unwrap_or(""));
         let call = Call {
             method,
             path,
@@ -137,7 +138,8 @@ pub(super) fn verified_claims(token: &str) -> Option<Json> {
         .success();
     let claims: Json =
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(message.split_once('.')?.1).ok()?).ok()?;
-    let (issued, expires) = (claims["iat"].as_i64()?, claims["exp"].as_i64()?);
+    let issued = claims["iat"].as_i64()?;
+    let expires = claims["exp"].as_i64()?;
     (is_signed
         && (issued..expires).contains(&(testkit::now_ms() / 1000))
         && expires - issued <= 3600)

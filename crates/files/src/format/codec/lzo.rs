@@ -22,14 +22,16 @@ pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
             (0..16, 1..4) => (2, (block.byte()? << 2) + (code >> 2) + 1, code),
             (0..16, _) => (3, (block.byte()? << 2) + (code >> 2) + 2049, code),
             (16..32, _) => {
-                let (length, word) = (block.length(code, 7)? + 2, block.word()?);
+                let length = block.length(code, 7)? + 2;
+                let word = block.word()?;
                 match ((code & 8) << 11) + (word >> 2) {
                     0 => return (block.0.is_empty() && out.len() <= max_size).then_some(out),
                     distance => (length, distance + 16_384, word),
                 }
             }
             (32..64, _) => {
-                let (length, word) = (block.length(code, 31)? + 2, block.word()?);
+                let length = block.length(code, 31)? + 2;
+                let word = block.word()?;
                 (length, (word >> 2) + 1, word)
             }
             _ => (
@@ -38,7 +40,8 @@ pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
                 code,
             ),
         };
-        let (start, end) = (out.len().checked_sub(distance)?, out.len() + length);
+        let start = out.len().checked_sub(distance)?;
+        let end = out.len() + length;
         if end > max_size {
             return None;
         }

@@ -142,8 +142,10 @@ impl Sample {
             commented_width: None,
             has_stray_quotes: false,
         };
-        let (mut cells, mut start, mut follows_empty_row, mut plain_rows) =
-            (Vec::new(), 0, false, 0);
+        let mut cells = Vec::new();
+        let mut start = 0;
+        let mut follows_empty_row = false;
+        let mut plain_rows = 0;
         for _ in 0..10 * SAMPLE_ROWS {
             let rest = &bytes[start..];
             let Some((_, line)) = first_line(rest, is_final).filter(|_| plain_rows < SAMPLE_ROWS)
@@ -318,7 +320,8 @@ pub(super) fn has_escaped_quote(line: &[u8]) -> bool {
 /// Returns the separator that gives most rows the same number of cells, and the comma unless another is clearly better.
 /// Also returns whether the file has one column only because a possible title counts as its header.
 pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8, bool) {
-    let (mut best, mut may_have_title) = ((0, b','), false);
+    let mut best = (0, b',');
+    let mut may_have_title = false;
     let order = if has_only_commas_of_values(bytes) {
         *b"\x01;\t|,"
     } else {

@@ -48,7 +48,8 @@ impl Layout {
                         types.len()
                     ));
                 }
-                let (mut builder, mut taken) = (Schema::structure(), HashSet::new());
+                let mut builder = Schema::structure();
+                let mut taken = HashSet::new();
                 for (index, name) in names.iter().enumerate() {
                     let mut name = if name.is_empty() {
                         numbered(index + 1)
@@ -63,10 +64,8 @@ impl Layout {
                 }
                 let schema = builder.build().map_err(|error| error.to_string())?;
                 let schema = schema_name.iter().fold(schema, Schema::with_name).into();
-                let (targets, blank) = (
-                    (0..names.len()).map(Some).collect(),
-                    vec![Value::Null; names.len()].into(),
-                );
+                let targets = (0..names.len()).map(Some).collect();
+                let blank = vec![Value::Null; names.len()].into();
                 Ok(Self {
                     schema,
                     targets,
@@ -85,8 +84,9 @@ impl Layout {
         let fields = schema.fields().ok_or("the schema is no struct")?;
         let names =
             header.unwrap_or_else(|| fields.iter().map(|field| field.name.to_string()).collect());
-        let (mut targets, mut ignored, mut is_filled) =
-            (Vec::new(), Vec::new(), vec![false; fields.len()]);
+        let mut targets = Vec::new();
+        let mut ignored = Vec::new();
+        let mut is_filled = vec![false; fields.len()];
         for name in &names {
             let similar = || {
                 fields

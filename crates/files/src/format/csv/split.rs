@@ -129,10 +129,13 @@ impl Dialect {
     }
 
     fn unescape(&self, text: &str) -> String {
-        let (quote, escape) = (self.quote.map(char::from), self.escape.map(char::from));
-        let (mut plain, mut rest) = (String::with_capacity(text.len()), text.chars().peekable());
+        let quote = self.quote.map(char::from);
+        let escape = self.escape.map(char::from);
+        let mut plain = String::with_capacity(text.len());
+        let mut rest = text.chars().peekable();
         while let Some(character) = rest.next() {
-            let (is_quote, is_escape) = (Some(character) == quote, Some(character) == escape);
+            let is_quote = Some(character) == quote;
+            let is_escape = Some(character) == escape;
             let replacement = match rest.peek().copied() {
                 Some('\n') if character == '\r' && !self.keeps_carriage_returns => Some('\n'),
                 next if next == quote && (is_quote || is_escape) => next,

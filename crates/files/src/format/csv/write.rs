@@ -22,10 +22,8 @@ impl CsvWriter {
 
 impl Writer for CsvWriter {
     fn write(&mut self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-        let (mut text, fields) = (
-            String::new(),
-            self.schema.as_ref().and_then(|schema| schema.fields()),
-        );
+        let mut text = String::new();
+        let fields = self.schema.as_ref().and_then(|schema| schema.fields());
         let new_names: Option<Vec<Value>> = match (fields, value) {
             (Some(_), Value::Struct(_)) | (_, Value::Map(_)) if self.names.is_some() => None,
             (Some(fields), Value::Struct(_)) => Some(

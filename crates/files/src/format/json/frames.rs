@@ -30,10 +30,8 @@ impl Framing {
         let Some(length) = value_length(start, true, true) else {
             return Ok(Self::Array { is_open: false });
         };
-        let (rest, has_objects) = (
-            &start[length..],
-            start[1..].trim_ascii_start().starts_with(b"{"),
-        );
+        let rest = &start[length..];
+        let has_objects = start[1..].trim_ascii_start().starts_with(b"{");
         match rest.iter().position(|byte| !byte.is_ascii_whitespace()) {
             Some(next) if rest[..next].contains(&b'\n') => Ok(Self::Lines),
             Some(_) => Ok(Self::Values),
@@ -132,7 +130,8 @@ impl Frames {
     /// Returns the length of the value or the broken line that the window begins with.
     fn frame(&mut self) -> Result<usize, Fault> {
         loop {
-            let (rest, is_final) = (self.text.rest(), self.text.is_final());
+            let rest = self.text.rest();
+            let is_final = self.text.is_final();
             let length = value_length(rest, is_final, self.framing == Framing::Lines);
             if self.framing != Framing::Lines {
                 if let Some(length) = length {
@@ -166,7 +165,9 @@ fn value_length(bytes: &[u8], is_final: bool, must_end_in_line: bool) -> Option<
             .position(|byte| byte.is_ascii_whitespace() || b",]{".contains(byte));
         return end.map(|end| end + 1).or(is_final.then_some(bytes.len()));
     }
-    let (mut depth, mut is_in_string, mut is_escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for (index, byte) in bytes.iter().enumerate() {
         match byte {
             b'\n' if must_end_in_line => return None,

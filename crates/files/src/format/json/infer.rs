@@ -119,7 +119,8 @@ fn value(reader: &mut Reader<'_>, buffer: &Arc<Bytes>, schema: &Schema) -> Optio
             Value::Array(values.into())
         }
         (Token::Object, Kind::Struct(fields)) => {
-            let (mut values, mut next) = (vec![Value::Null; fields.len()], 0);
+            let mut values = vec![Value::Null; fields.len()];
+            let mut next = 0;
             while let Some(name) = reader.key(&mut is_first).ok()? {
                 let expected = fields
                     .get(next)
@@ -139,7 +140,8 @@ fn value(reader: &mut Reader<'_>, buffer: &Arc<Bytes>, schema: &Schema) -> Optio
 
 /// Passes a member that the schema leaves out. It must be null, or an array without other elements.
 fn pass_untyped(reader: &mut Reader<'_>) -> Option<()> {
-    let (token, mut is_first) = (reader.token().ok()?, true);
+    let token = reader.token().ok()?;
+    let mut is_first = true;
     while matches!(token, Token::Array) && reader.element(&mut is_first).ok()? {
         matches!(reader.token().ok()?, Token::Null).then_some(())?;
     }

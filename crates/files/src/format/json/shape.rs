@@ -109,7 +109,8 @@ impl Shape {
 
     /// Like [`Shape::widen`], but adds only the names of an object's members.
     pub(super) fn widen_names(&mut self, json: &str, max_fields: usize) -> Result<(), Misfit> {
-        let (mut reader, mut is_first) = (Reader::from_text(json, &Dialect::CONNECT), true);
+        let mut reader = Reader::from_text(json, &Dialect::CONNECT);
+        let mut is_first = true;
         if *self == Self::Unknown {
             *self = Self::Object(Vec::new());
         }
@@ -118,7 +119,8 @@ impl Shape {
         };
         let known = fields.len();
         let mut add_all = || {
-            let (mut next, mut room) = (0, Some(max_fields.saturating_sub(known)));
+            let mut next = 0;
+            let mut room = Some(max_fields.saturating_sub(known));
             while let Some(name) = reader.key(&mut is_first)? {
                 next = find_or_add(fields, &name, next, &mut room)? + 1;
                 reader.skip()?;
@@ -187,7 +189,8 @@ struct Visitor<'a> {
 
 impl Visitor<'_> {
     fn visit(&mut self, shape: &mut Shape, depth: usize) -> Result<(), Misfit> {
-        let (token, mut is_first) = (self.reader.token()?, true);
+        let token = self.reader.token()?;
+        let mut is_first = true;
         if let Shape::Unknown = shape {
             *shape = match token {
                 Token::Null => return Ok(()),

@@ -152,13 +152,11 @@ impl JsonWriter {
 
 /// Returns a value as JSON, with decimals as numbers.
 pub(crate) fn to_text(schema: Option<&Schema>, value: &Value) -> Result<String, String> {
-    let (writer, mut out) = (
-        JsonWriter {
-            schema: None,
-            has_numeric_decimals: true,
-        },
-        Vec::new(),
-    );
+    let writer = JsonWriter {
+        schema: None,
+        has_numeric_decimals: true,
+    };
+    let mut out = Vec::new();
     writer.value(
         &mut json::Writer::new(&mut out, &Dialect::STANDARD),
         schema,

@@ -138,10 +138,8 @@ impl Column {
                 } else {
                     &stripe.writer_zone
                 };
-                let (clock, precision) = (
-                    Clock::new(zone, stripe.file.calendar)?,
-                    stripe.file.precision,
-                );
+                let clock = Clock::new(zone, stripe.file.calendar)?;
+                let precision = stripe.file.precision;
                 Values::Timestamp {
                     seconds: signed(Data),
                     fractions: unsigned(Secondary),
@@ -239,7 +237,8 @@ impl Column {
                 Value::Array(values.into())
             }
             Values::Map(lengths) => {
-                let (length, mut entries) = (lengths.next_size()?, Vec::new());
+                let length = lengths.next_size()?;
+                let mut entries = Vec::new();
                 row.grow(length.saturating_mul(2 * size_of::<Value>()))?;
                 for _ in 0..length {
                     let key = Some(children[0].next(row)?).filter(|key| !key.is_null());
@@ -258,7 +257,8 @@ impl Column {
                 Value::Struct(values)
             }
             Values::Union(tags) => {
-                let (mut values, tag) = (nulls(children.len(), row)?, usize::from(tags.next()?));
+                let mut values = nulls(children.len(), row)?;
+                let tag = usize::from(tags.next()?);
                 let child = children
                     .get_mut(tag)
                     .ok_or_else(|| damaged("a union lacks a member"))?;
@@ -303,7 +303,9 @@ struct Dictionary {
 
 impl Dictionary {
     fn read(bytes: Stream, mut lengths: Integers, size: usize) -> Result<Self> {
-        let (bytes, mut bounds, mut end) = (bytes.into_vec(MAX_MEMORY)?, vec![0], 0_usize);
+        let bytes = bytes.into_vec(MAX_MEMORY)?;
+        let mut bounds = vec![0];
+        let mut end = 0_usize;
         for _ in 0..size {
             end = end.saturating_add(lengths.next_size()?);
             if end > bytes.len() {

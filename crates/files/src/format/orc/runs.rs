@@ -117,7 +117,8 @@ impl Integers {
 
     fn read_v1(&mut self, header: usize) -> Result<()> {
         if header < 128 {
-            let (step, first) = (self.stream.byte()?.cast_signed(), self.varint(self.sign)?);
+            let step = self.stream.byte()?.cast_signed();
+            let first = self.varint(self.sign)?;
             self.push_sequence(first, step.into(), header + MIN_REPEAT);
             return Ok(());
         }
@@ -143,12 +144,11 @@ impl Integers {
     /// Values are offsets from a base. A list of patches adds the high bits of the few large ones.
     fn read_patched(&mut self, bits: u32, count: usize) -> Result<()> {
         let [third, fourth] = self.stream.array()?;
-        let (base_bytes, patch_bits, gap_bits) = (
-            (third >> 5) + 1,
-            width(third & 31),
-            u32::from(fourth >> 5) + 1,
-        );
-        let (base, sign_bit) = (self.big_endian(base_bytes)?, 1_i64 << (8 * base_bytes - 1));
+        let base_bytes = (third >> 5) + 1;
+        let patch_bits = width(third & 31);
+        let gap_bits = u32::from(fourth >> 5) + 1;
+        let base = self.big_endian(base_bytes)?;
+        let sign_bit = 1_i64 << (8 * base_bytes - 1);
         let base = if base & sign_bit == 0 {
             base
         } else {
@@ -161,7 +161,8 @@ impl Integers {
             .ok_or_else(wrong)?;
         self.unpack(bits, count, Sign::Unsigned)?;
         self.unpack(entry_bits, usize::from(fourth & 31), Sign::Unsigned)?;
-        let ((values, patches), mut index) = (self.run.split_at_mut(count), 0);
+        let (values, patches) = self.run.split_at_mut(count);
+        let mut index = 0;
         for entry in patches {
             index += (entry.cast_unsigned() >> patch_bits) as usize;
             *values.get_mut(index).ok_or_else(wrong)? |=
@@ -176,7 +177,8 @@ impl Integers {
 
     /// All deltas have the sign of the first. With the code 0, they are all equal to it.
     fn read_deltas(&mut self, code: u8, count: usize) -> Result<()> {
-        let (first, step) = (self.varint(self.sign)?, self.varint(Sign::Zigzag)?);
+        let first = self.varint(self.sign)?;
+        let step = self.varint(Sign::Zigzag)?;
         let fixed = if code == 0 { count } else { count.min(2) };
         self.push_sequence(first, step, fixed);
         self.unpack(width(code), count - fixed, Sign::Unsigned)?;
@@ -198,7 +200,8 @@ impl Integers {
 
     /// Appends values that are packed with their highest bit first.
     fn unpack(&mut self, bits: u32, count: usize, sign: Sign) -> Result<()> {
-        let (mut buffer, mut available) = (0_u128, 0);
+        let mut buffer = 0_u128;
+        let mut available = 0;
         for _ in 0..count {
             while available < bits {
                 buffer = (buffer << 8) | u128::from(self.stream.byte()?);

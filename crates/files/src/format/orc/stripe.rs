@@ -74,7 +74,8 @@ impl<'a> Stripe<'a> {
                 info.start,
             ),
         };
-        let (mut position, end) = (info.start - origin, info.footer.start - origin);
+        let mut position = info.start - origin;
+        let end = info.footer.start - origin;
         let footer = Stream::new(
             input.clone(),
             end..info.footer.end - origin,

@@ -83,7 +83,8 @@ impl Builder<'_, '_> {
                 .next()
                 .ok_or_else(|| damaged("a type is missing"))?,
         )?;
-        let (id, mut children) = (self.count, Vec::new());
+        let id = self.count;
+        let mut children = Vec::new();
         self.count += 1;
         for child in message.numbers(SUBTYPES) {
             if child != self.count as u64 {

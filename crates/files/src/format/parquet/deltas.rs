@@ -64,12 +64,15 @@ impl Header {
 
     /// A block has its minimum, the bit width of each miniblock, and the miniblocks that are in use.
     fn sum_and_max(&self, rest: &mut &[u8]) -> Option<(usize, usize)> {
-        let (mut left, mut value) = (self.count.saturating_sub(1), self.first);
-        let (mut sum, mut max) = (value as usize, value as usize);
+        let mut left = self.count.saturating_sub(1);
+        let mut value = self.first;
+        let mut sum = value as usize;
+        let mut max = value as usize;
         while left > 0 {
             let min_delta = unzigzag(split_varint(rest)?) as u32;
             for width in rest.split_off(..self.miniblocks)? {
-                let (width, count) = (usize::from(*width), left.min(self.miniblock_size));
+                let width = usize::from(*width);
+                let count = left.min(self.miniblock_size);
                 if count == 0 {
                     break;
                 }

@@ -67,7 +67,9 @@ impl<'a> Encoder<'a> {
 
     fn write_row_group(&mut self, file: &mut SerializedFileWriter<Vec<u8>>) -> io::Result<()> {
         let mut columns = vec![Column::default(); file.schema_descr().num_columns()];
-        let (mut size, mut length, mut row) = (0, [0; 4], Vec::new());
+        let mut size = 0;
+        let mut length = [0; 4];
+        let mut row = Vec::new();
         while size < self.row_group_size && !self.rows.fill_buf()?.is_empty() {
             self.rows.read_exact(&mut length)?;
             row.resize(u32::from_le_bytes(length) as usize, 0);
@@ -136,12 +138,11 @@ impl Column {
         fn all<T>(words: &[u64], convert: impl FnMut(u64) -> T) -> Vec<T> {
             words.iter().copied().map(convert).collect()
         }
-        let (words, definitions, repetitions) = (
-            &self.words,
-            Some(&self.definitions[..]),
-            Some(&self.repetitions[..]),
-        );
-        let (mut rest, mut start) = (Bytes::from(self.bytes), 0);
+        let words = &self.words;
+        let definitions = Some(&self.definitions[..]);
+        let repetitions = Some(&self.repetitions[..]);
+        let mut rest = Bytes::from(self.bytes);
+        let mut start = 0;
         let mut next = |end: u64| {
             ByteArray::from(rest.split_to((end - std::mem::replace(&mut start, end)) as usize))
         };

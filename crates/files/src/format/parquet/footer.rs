@@ -136,7 +136,8 @@ impl<'a> Trimmer<'a> {
     fn fields(&mut self, depth: usize) -> Option<()> {
         let mut number = 0_u16;
         loop {
-            let (start, header) = (self.out.len(), self.copy(1)?[0]);
+            let start = self.out.len();
+            let header = self.copy(1)?[0];
             number = match header {
                 _ if header & 15 == 0 => return Some(()),
                 1..16 => unzigzag(self.varint()?) as u16,

@@ -33,7 +33,8 @@ pub(super) enum Leaf {
 
 impl Leaf {
     pub(super) fn of(column: &Type, precision: Precision) -> (Self, Schema) {
-        let (info, physical) = (column.get_basic_info(), column.get_physical_type());
+        let info = column.get_basic_info();
+        let physical = column.get_physical_type();
         let units = |unit: &TimeUnit| match unit {
             TimeUnit::MILLIS => 1,
             TimeUnit::MICROS => 1000,
@@ -46,10 +47,8 @@ impl Leaf {
             (true, true) => (Self::Timestamp(units), Schema::timestamp()),
             (true, false) => (Self::Time(units), Schema::time()),
             (false, _) => {
-                let (unit, kind) = (
-                    if units == 1000 { "Micro" } else { "Nano" },
-                    if is_timestamp { "Timestamp" } else { "Time" },
-                );
+                let unit = if units == 1000 { "Micro" } else { "Nano" };
+                let kind = if is_timestamp { "Timestamp" } else { "Time" };
                 (
                     Self::Plain,
                     Schema::int64().with_name(format!("io.debezium.time.{unit}{kind}")),

@@ -50,7 +50,8 @@ impl BatchSizes {
     fn add_runs(&mut self, mut rest: &[u8], mut left: usize) -> Option<()> {
         while left > 0 {
             let header = u32::try_from(split_varint(&mut rest)?).ok()? as usize;
-            let (length, is_packed) = (header >> 1, header & 1 == 1);
+            let length = header >> 1;
+            let is_packed = header & 1 == 1;
             let count = left.min(if is_packed { 8 * length } else { length });
             if is_packed {
                 self.add_packed(rest, count)?;

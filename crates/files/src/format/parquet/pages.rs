@@ -121,10 +121,8 @@ impl CheckedPages {
 
     /// Decompresses a page, and returns what is reserved for it.
     fn inflate(&self, page: &mut Page) -> Result<usize> {
-        let (compression, size) = (
-            self.column.compression(),
-            self.chunk.plain_size.load(Relaxed),
-        );
+        let compression = self.column.compression();
+        let size = self.chunk.plain_size.load(Relaxed);
         if compression == Compression::UNCOMPRESSED {
             return self
                 .memory
@@ -170,7 +168,8 @@ impl PageReader for CheckedPages {
         let Some(mut page) = self.pages.get_next_page()? else {
             return Ok(None);
         };
-        let (size, count) = (self.inflate(&mut page)?, page.num_values() as usize);
+        let size = self.inflate(&mut page)?;
+        let count = page.num_values() as usize;
         let is_dictionary = matches!(page, Page::DictionaryPage { .. });
         if count > MAX_VALUES || is_dictionary && count > size + 1 {
             return Err(damaged(&format!("claims {count} values")));

@@ -222,8 +222,9 @@ fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<
             Value::Struct(values.into())
         }
         Shape::Repeated { repetition, parts } => {
-            let (mut elements, mut entries, mut has_more) =
-                (Vec::new(), Vec::new(), definition > node.definition);
+            let mut elements = Vec::new();
+            let mut entries = Vec::new();
+            let mut has_more = definition > node.definition;
             if !has_more {
                 pass();
             }
@@ -279,15 +280,13 @@ impl Column {
     fn read(&mut self, rows: usize, input: &Input, memory: &Memory) -> Result<usize, ParquetError> {
         self.definitions.clear();
         self.repetitions.clear();
-        let (batch, leaf) = (
-            Batch {
-                rows,
-                memory,
-                definitions: &mut self.definitions,
-                repetitions: &mut self.repetitions,
-            },
-            self.leaf,
-        );
+        let batch = Batch {
+            rows,
+            memory,
+            definitions: &mut self.definitions,
+            repetitions: &mut self.repetitions,
+        };
+        let leaf = self.leaf;
         let (rows, values) = match &mut self.reader {
             ColumnReader::BoolColumnReader(reader) => batch.read(reader, &|it| Some((*it).into())),
             ColumnReader::Int32ColumnReader(reader) => batch.read(reader, &|it| leaf.int32(*it)),

@@ -88,7 +88,8 @@ impl Builder {
         mut levels: Levels,
         is_optional: bool,
     ) -> Result<Node, String> {
-        let (first, definition) = (self.leaves.len(), levels.definition);
+        let first = self.leaves.len();
+        let definition = levels.definition;
         if field.is_primitive() {
             let (leaf, schema) = Leaf::of(field, self.precision);
             self.leaves.push(leaf);
@@ -153,7 +154,8 @@ impl Builder {
 }
 
 fn repeated(parts: Vec<Node>, levels: Levels, is_optional: bool) -> Node {
-    let (first, last) = (&parts[0], &parts[parts.len() - 1]);
+    let first = &parts[0];
+    let last = &parts[parts.len() - 1];
     let schema = match parts.len() {
         1 => Schema::array(first.schema.clone()),
         _ => Schema::map(first.schema.clone(), last.schema.clone()),

@@ -71,7 +71,8 @@ impl FolderCatalog {
     }
 
     fn newest_listed(&self, name: &str) -> Result<Option<i64>> {
-        let (mut newest, mut foreign) = (None, None);
+        let mut newest = None;
+        let mut foreign = None;
         self.storage.list(
             &format!("{}/metadata", self.location(name)),
             &mut |file, _| match number_of(file) {

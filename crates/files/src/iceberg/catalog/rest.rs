@@ -195,8 +195,8 @@ impl Catalog for RestCatalog {
     }
 
     fn commit(&self, name: &str, base: &Version, update: &Update) -> Result<bool> {
-        let (mut request, (namespace, table)) =
-            (commit_request(&base.metadata, update), split(name));
+        let mut request = commit_request(&base.metadata, update);
+        let (namespace, table) = split(name);
         request["identifier"] =
             json!({ "namespace": Vec::from_iter(namespace.split('.')), "name": table });
         let reply = self.call(&self.paths(name)?[2], Some(&request))?;

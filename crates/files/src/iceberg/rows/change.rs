@@ -38,8 +38,9 @@ impl<'a> Event<'a> {
 
     /// Understands tombstones, Debezium's change events, and rows with their operation in `cdc_field`.
     pub(crate) fn upsert(record: &'a Record, cdc_field: Option<&str>) -> Result<Self, String> {
-        let (key, value, mut event) =
-            (record.key.view(), record.value.view(), Self::append(record));
+        let key = record.key.view();
+        let value = record.value.view();
+        let mut event = Self::append(record);
         if value.value.is_null() {
             return Ok(Self {
                 change: Change::Delete(key),
@@ -117,7 +118,8 @@ fn envelope(value: View<'_>) -> Option<[View<'_>; 3]> {
     let source = value
         .get("source")
         .filter(|source| source.get("connector").is_some())?;
-    let (before, after) = (value.get("before"), value.get("after"));
+    let before = value.get("before");
+    let after = value.get("after");
     let absent = View {
         schema: None,
         value: &schema::data::Value::Null,

@@ -97,7 +97,8 @@ impl Type {
     fn primitive(name: &str) -> Option<Self> {
         if let Some(rest) = name.strip_prefix("decimal(") {
             let (precision, scale) = rest.strip_suffix(')')?.split_once(',')?;
-            let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+            let precision = precision.trim().parse().ok()?;
+            let scale = scale.trim().parse().ok()?;
             return (1..=MAX_PRECISION)
                 .contains(&precision)
                 .then_some(Self::Decimal { precision, scale });

@@ -177,7 +177,8 @@ impl Entry {
 
 impl Manifest {
     pub(crate) fn parse(record: View<'_>) -> Result<Self> {
-        let (mut files, mut rows) = ([0; 3], [0; 3]);
+        let mut files = [0; 3];
+        let mut rows = [0; 3];
         for (index, (_, name)) in COUNTS.iter().enumerate() {
             // Earlier releases of the Java library wrote the second name.
             files[index] = long(record, &format!("{name}_files_count"))
@@ -211,11 +212,10 @@ impl Manifest {
         metadata: &Metadata,
         stamp: Stamp,
     ) -> Result<(Self, Vec<u8>)> {
-        let (spec, has_deletes) = (
-            metadata.spec(entries[0].file.partition.spec_id)?,
-            entries[0].file.content != Content::Data,
-        );
-        let (mut bounds, mut records) = (vec![Bounds::default(); spec.fields.len()], Vec::new());
+        let spec = metadata.spec(entries[0].file.partition.spec_id)?;
+        let has_deletes = entries[0].file.content != Content::Data;
+        let mut bounds = vec![Bounds::default(); spec.fields.len()];
+        let mut records = Vec::new();
         for entry in entries {
             let mut record = Vec::new();
             entry.write(&spec, &mut bounds, &mut record)?;
@@ -343,15 +343,14 @@ pub(crate) fn encode_details(columns: &[(i32, [Value; 5])]) -> Vec<u8> {
 pub(crate) type Metrics = BTreeMap<i32, [Value; 5]>;
 
 pub(crate) fn decode_details(mut details: &[u8]) -> Option<Metrics> {
-    let (mut metrics, long) = (Metrics::new(), |rest: &mut &[u8]| read_long(rest).ok());
+    let mut metrics = Metrics::new();
+    let long = |rest: &mut &[u8]| read_long(rest).ok();
     for (index, name) in DETAILS[..=5].iter().enumerate() {
         let is_present = long(&mut details)? == 1;
         while is_present && let count @ 1.. = long(&mut details)? {
             for _ in 0..count {
-                let (id, number) = (
-                    i32::try_from(long(&mut details)?).ok()?,
-                    long(&mut details)?,
-                );
+                let id = i32::try_from(long(&mut details)?).ok()?;
+                let number = long(&mut details)?;
                 let value = if name.ends_with("bounds") {
                     Value::from(details.split_off(..usize::try_from(number).ok()?)?)
                 } else {

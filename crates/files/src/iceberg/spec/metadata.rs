@@ -282,7 +282,8 @@ impl Metadata {
 
     /// Returns the metadata after an update, as a catalog service would. `file` is where this version is stored.
     pub(crate) fn apply(&self, update: &Update, file: &str, now_ms: i64) -> Json {
-        let (mut json, updated_ms) = (self.json.clone(), self.counter("last-updated-ms"));
+        let mut json = self.json.clone();
+        let updated_ms = self.counter("last-updated-ms");
         json["last-updated-ms"] = now_ms.max(updated_ms).into();
         let log = list(&mut json, "metadata-log");
         log.push(json!({ "timestamp-ms": updated_ms, "metadata-file": file }));

@@ -47,7 +47,8 @@ impl Spec {
     ) -> Result<Self> {
         let mut fields = Vec::new();
         for field in items(&json["fields"]) {
-            let (source_id, transform) = (id(field, "source-id")?, text(field, "transform")?);
+            let source_id = id(field, "source-id")?;
+            let transform = text(field, "transform")?;
             let (path, source) = schema
                 .find(source_id)
                 .map(|(path, column)| (path, column.kind.clone()))
@@ -151,10 +152,8 @@ impl Term {
                 transform: "identity".to_owned(),
             });
         };
-        let (function, arguments) = (
-            function.trim().trim_end_matches('s'),
-            rest.strip_suffix(')')?,
-        );
+        let function = function.trim().trim_end_matches('s');
+        let arguments = rest.strip_suffix(')')?;
         let (column, transform) = match arguments.split_once(',') {
             Some((column, width)) => (column, format!("{function}[{}]", width.trim())),
             None => (arguments, function.to_owned()),

@@ -28,7 +28,9 @@ impl Scanner {
     pub(super) fn scan(&mut self) -> Result<()> {
         let started = Instant::now();
         self.locate_roots()?;
-        let (mut found, mut problems, mut errors) = (ScanResult::default(), Vec::new(), Vec::new());
+        let mut found = ScanResult::default();
+        let mut problems = Vec::new();
+        let mut errors = Vec::new();
         let count = self.plan.roots.len();
         for (index, root) in self.roots.iter().enumerate() {
             let is_current = index >= count;
@@ -95,7 +97,9 @@ impl Scanner {
 
     /// Puts the current time into the roots. The folder of the period before stays, if it was being read, because files come late.
     fn locate_roots(&mut self) -> Result<()> {
-        let (now_ms, mut previous, mut current) = (now_ms(), Vec::new(), Vec::new());
+        let now_ms = now_ms();
+        let mut previous = Vec::new();
+        let mut current = Vec::new();
         for root in &self.plan.roots {
             let root_now = expand(root, now_ms)?;
             let earlier = expand_previous(root, now_ms).filter(|earlier| {
@@ -116,10 +120,8 @@ impl Scanner {
     }
 
     fn list(&self, index: usize, now: Instant, found: &mut ScanResult) -> store::Result<()> {
-        let (root, takes_new) = (
-            &self.roots[index],
-            self.plan.max_scans.is_none_or(|max| self.scans < max),
-        );
+        let root = &self.roots[index];
+        let takes_new = self.plan.max_scans.is_none_or(|max| self.scans < max);
         self.stores[index].list(&root.path, self.plan.is_recursive, &mut |entry| {
             found.has_files = true;
             if found.table_log.is_none()
@@ -165,7 +167,8 @@ impl Scanner {
         let Some(delay) = self.plan.forget_time else {
             return;
         };
-        let (now, mut deleted) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut deleted = Vec::new();
         let missing = self
             .files
             .iter()

@@ -28,7 +28,8 @@ const UNSTABLE: &str = "this version was not settled in Kafka 4.1";
 #[test]
 fn another_codec_agrees() {
     let messages = schema_messages();
-    let (mut compared, mut problems) = (0, Vec::new());
+    let mut compared = 0;
+    let mut problems = Vec::new();
     for codec in codecs() {
         let message = &messages[codec.name];
         for version in codec.versions.clone() {

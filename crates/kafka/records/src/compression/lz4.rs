@@ -81,7 +81,8 @@ pub(super) fn inflate(
 }
 
 fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<(), Fault> {
-    let (end, room_left) = (out.bytes.len(), out.room_left());
+    let end = out.bytes.len();
+    let room_left = out.room_left();
     // A byte of a block stands for at most 255. One more than is left tells a full block from one that is too large.
     let most = block
         .len()

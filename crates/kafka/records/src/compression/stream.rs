@@ -115,7 +115,8 @@ mod tests {
         limit: usize,
     ) -> Result<(Vec<u8>, usize), Error> {
         let mut inflater = Inflater::new(compression, body, limit)?.expect("a codec");
-        let (mut all, mut longest) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut longest = 0;
         loop {
             inflater.advance()?;
             if inflater.piece().is_empty() {
@@ -139,7 +140,8 @@ mod tests {
         };
         let mut data: Vec<u8> = (0..length.min(100_000)).map(|_| noise()).collect();
         while data.len() < length {
-            let (back, copied) = (usize::from(noise()) * 300 + 1, usize::from(noise()) + 1);
+            let back = usize::from(noise()) * 300 + 1;
+            let copied = usize::from(noise()) + 1;
             let from = data.len().saturating_sub(back);
             let piece = data[from..data.len().min(from + copied)].to_vec();
             data.extend(piece);
@@ -152,7 +154,8 @@ mod tests {
     fn the_pieces_are_the_whole() {
         for compression in Compression::ALL.into_iter().skip(1) {
             for length in [0, 1, PIECE - 1, PIECE, PIECE + 1, 3 << 20] {
-                let (data, mut body) = (data(length), Vec::new());
+                let data = data(length);
+                let mut body = Vec::new();
                 Codec::new(compression).compress(&data, &mut body);
                 let (inflated, longest) = inflate(compression, &body, length).expect("it is whole");
                 assert!(inflated == data, "{compression}, {length} bytes");

@@ -117,14 +117,15 @@ impl Read for Frames<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let context = self.context.as_mut().expect("it is there until the end");
         while self.is_open || !self.rest.is_empty() {
-            let (mut input, mut output) =
-                (InBuffer::around(self.rest), OutBuffer::around(&mut *buffer));
+            let mut input = InBuffer::around(self.rest);
+            let mut output = OutBuffer::around(&mut *buffer);
             let missing = context
                 .decompress_stream(&mut output, &mut input)
                 .map_err(|code| {
                     io::Error::new(io::ErrorKind::InvalidData, zstd_safe::get_error_name(code))
                 })?;
-            let (read, written) = (input.pos(), output.pos());
+            let read = input.pos();
+            let written = output.pos();
             self.rest = &self.rest[read..];
             self.is_open = missing > 0;
             if written > 0 {

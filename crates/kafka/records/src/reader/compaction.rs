@@ -276,7 +276,8 @@ mod tests {
             visit_records(batch.header(), batch.body_slice(), LIMIT, &mut seen).unwrap();
             let records = batch.records(LIMIT).unwrap();
             let expected = records.iter().map(Result::unwrap).map(|record| {
-                let (has_key, has_value) = (record.key.is_some(), record.value.is_some());
+                let has_key = record.key.is_some();
+                let has_value = record.value.is_some();
                 let keyed = KeyedRecord {
                     offset: record.offset,
                     has_key,

@@ -83,7 +83,8 @@ impl<'a> Comparison<'a> {
     }
 
     fn types(&mut self, reader: NodeId, writer: NodeId) -> Vec<Difference> {
-        let (readers, writers) = (self.reader, self.writer);
+        let readers = self.reader;
+        let writers = self.writer;
         match (&readers[reader].kind, &writers[writer].kind) {
             (_, Kind::Union(branches)) => self.each_branch(reader, branches),
             (Kind::Union(branches), _) => self.any_branch(reader, branches, writer),
@@ -132,7 +133,9 @@ impl<'a> Comparison<'a> {
         branches: &[NodeId],
         writer: NodeId,
     ) -> Vec<Difference> {
-        let (readers, written, mut cause) = (self.reader, &self.writer[writer], None);
+        let readers = self.reader;
+        let written = &self.writer[writer];
+        let mut cause = None;
         self.steps += branches.len() / 8;
         for branch in branches {
             let node = &readers[*branch];
@@ -156,7 +159,8 @@ impl<'a> Comparison<'a> {
         writer: NodeId,
         cause: Option<Difference>,
     ) -> Vec<Difference> {
-        let (union, written) = (self.reader.describe(union), self.writer.describe(writer));
+        let union = self.reader.describe(union);
+        let written = self.writer.describe(writer);
         let (description, advice) = match cause {
             Some(cause) => (cause.description, cause.advice),
             None => (
@@ -243,7 +247,8 @@ impl<'a> Comparison<'a> {
 
     /// Compares the kinds, names, sizes and symbols of two types.
     fn without_parts(&mut self, reader: NodeId, writer: NodeId) -> Vec<Difference> {
-        let (reader, writer) = (&self.reader[reader], &self.writer[writer]);
+        let reader = &self.reader[reader];
+        let writer = &self.writer[writer];
         if reader.name.is_none() && reader.kind.keyword() == writer.kind.keyword()
             || reader.kind.promotes(&writer.kind)
         {
@@ -258,7 +263,8 @@ impl<'a> Comparison<'a> {
         {
             self.steps += symbols.len() + written.len();
         }
-        let (wanted, written) = (reader.full_name(), writer.full_name());
+        let wanted = reader.full_name();
+        let written = writer.full_name();
         let mut found = Vec::new();
         let mut add = |kind, parts: &[&str], reason: String, advice: String| {
             let description = format!("{} {reason}", self.subject());

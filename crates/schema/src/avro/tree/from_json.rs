@@ -153,7 +153,8 @@ impl Encoder<'_> {
     }
 
     fn union(&mut self, id: NodeId, branches: &[NodeId], json: &Json, depth: usize) -> Result<()> {
-        let (tree, start) = (self.tree, self.out.len());
+        let tree = self.tree;
+        let start = self.out.len();
         // Text stands for a time only where no other branch can be meant.
         let is_ambiguous = json.as_str().is_some() && tree.only_value(branches).is_none();
         let may_fit =

@@ -258,7 +258,8 @@ impl<'a> Parser<'a> {
     }
 
     fn union(&mut self, branches: &[Json], namespace: &str, depth: usize) -> Result<NodeId> {
-        let (mut ids, mut names) = (Vec::with_capacity(branches.len()), HashSet::new());
+        let mut ids = Vec::with_capacity(branches.len());
+        let mut names = HashSet::new();
         for branch in branches {
             let id = self.type_(branch, namespace, depth)?;
             if matches!(self.tree[id].kind, Kind::Union(_)) {
@@ -456,7 +457,8 @@ impl<'a> Parser<'a> {
     }
 
     fn enumeration(&mut self, json: &Json, name: &str) -> Result<Kind> {
-        let (mut symbols, mut seen) = (Vec::<Box<str>>::new(), HashSet::new());
+        let mut symbols = Vec::<Box<str>>::new();
+        let mut seen = HashSet::new();
         for written in self.require_array(json, "symbols", name)? {
             let symbol = self.string(written, "a symbol")?;
             self.check_name(written, symbol);
@@ -479,7 +481,8 @@ impl<'a> Parser<'a> {
     }
 
     fn fields(&mut self, json: &Json, record: &str, depth: usize) -> Result<Vec<Field>> {
-        let (mut fields, mut names) = (Vec::new(), HashSet::new());
+        let mut fields = Vec::new();
+        let mut names = HashSet::new();
         for field in self.require_array(json, "fields", record)? {
             let name = self.field_name(field, &mut names)?;
             let type_ = self.require(field, "type", &format!("the field `{name}`"))?;
@@ -546,7 +549,8 @@ impl<'a> Parser<'a> {
 
     /// Checks the defaults of the records from the node `first` on. It needs all types, so it comes last.
     fn check_defaults(&mut self, first: usize) {
-        let (tree, mut checks) = (&self.tree, MAX_DEFAULT_CHECKS);
+        let tree = &self.tree;
+        let mut checks = MAX_DEFAULT_CHECKS;
         let fields = tree.nodes[first..]
             .iter()
             .flat_map(|node| match &node.kind {
@@ -563,7 +567,8 @@ impl<'a> Parser<'a> {
         let Some((field, default)) = invalid.filter(|_| tree.flaw.is_none()) else {
             return;
         };
-        let (name, type_) = (&field.name, tree.describe(field.type_));
+        let name = &field.name;
+        let type_ = tree.describe(field.type_);
         let advice = if default.is_null() {
             "add \"null\" to its type, or change the default"
         } else {

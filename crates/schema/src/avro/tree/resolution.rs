@@ -153,7 +153,9 @@ impl Resolver {
         out: &mut Vec<u8>,
         depth: usize,
     ) -> Result<()> {
-        let (start, mut left, mut items) = (out.len(), 0, 0);
+        let start = out.len();
+        let mut left = 0;
+        let mut items = 0;
         while input.has_item(&mut left)? {
             if has_keys {
                 prefixed(out, input.prefixed()?);
@@ -251,10 +253,13 @@ impl Planner<'_> {
     }
 
     fn plan(&mut self, reader: NodeId, writer: NodeId) -> Step {
-        let (readers, writers) = (self.reader, self.writer);
-        let (wanted, written) = (&readers[reader], &writers[writer]);
+        let readers = self.reader;
+        let writers = self.writer;
+        let wanted = &readers[reader];
+        let written = &writers[writer];
         let mismatch = || {
-            let (wanted, written) = (readers.describe(reader), writers.describe(writer));
+            let wanted = readers.describe(reader);
+            let written = writers.describe(writer);
             Step::Fail(format!(
                 "the record has a value of the type {written}, which cannot be read as {wanted}"
             ))
@@ -317,10 +322,8 @@ impl Planner<'_> {
     /// Chooses the branch with the writer's full name, else one with a name that matches, else one that promotes it.
     fn branch(&mut self, branches: &[NodeId], writer: NodeId) -> Option<usize> {
         self.size += branches.len() / 8;
-        let (nodes, written) = (
-            || branches.iter().map(|branch| &self.reader[*branch]),
-            &self.writer[writer],
-        );
+        let nodes = || branches.iter().map(|branch| &self.reader[*branch]);
+        let written = &self.writer[writer];
         let is_alike = |kind: &Kind| kind.keyword() == written.kind.keyword();
         (nodes().position(|it| is_alike(&it.kind) && it.full_name() == written.full_name()))
             .or_else(|| nodes().position(|it| is_alike(&it.kind) && it.reads_name_of(written)))

@@ -227,7 +227,8 @@ fn json_is_validated_and_completed() {
         {"name":"any","type":["null","int","R"],"default":null}"#,
     ));
     let round_trip = |json: &str| {
-        let (mut bytes, mut text) = (Vec::new(), String::new());
+        let mut bytes = Vec::new();
+        let mut text = String::new();
         match schema
             .from_json(json, None, &mut bytes)
             .and_then(|()| schema.to_json(&bytes, &mut text))

@@ -91,7 +91,9 @@ mod tests {
                 &[],
             )
             .unwrap();
-            let (mut bytes, mut again, mut text) = (Vec::new(), Vec::new(), String::new());
+            let mut bytes = Vec::new();
+            let mut again = Vec::new();
+            let mut text = String::new();
             tree.encode_json(number, &mut bytes).unwrap();
             tree.to_json_with_dates(&bytes, &mut text).unwrap();
             tree.encode_json(&text, &mut again).unwrap();

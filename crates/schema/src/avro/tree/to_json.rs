@@ -103,7 +103,8 @@ impl Printer<'_, '_> {
 
     fn items(&mut self, id: NodeId, has_keys: bool, depth: usize) -> Result<()> {
         self.out.raw(if has_keys { "{" } else { "[" });
-        let (mut left, mut separator) = (0, "");
+        let mut left = 0;
+        let mut separator = "";
         while self.input.has_item(&mut left)? {
             self.out.raw(std::mem::replace(&mut separator, ","));
             if has_keys {
@@ -116,7 +117,8 @@ impl Printer<'_, '_> {
     }
 
     fn union(&mut self, branches: &[NodeId], depth: usize) -> Result<()> {
-        let (tree, branch) = (self.tree, branches[self.input.index(branches.len())?]);
+        let tree = self.tree;
+        let branch = branches[self.input.index(branches.len())?];
         if matches!(tree[branch].kind, Kind::Null) || tree.only_value(branches).is_some() {
             return self.value(branch, depth);
         }

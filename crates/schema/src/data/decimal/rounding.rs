@@ -50,11 +50,9 @@ impl Decimal {
             return None;
         }
         let shift = i64::from(scale) + i64::from(divisor.scale) - i64::from(self.scale);
-        let (dividend, divisor, factor) = (
-            self.unscaled(),
-            divisor.unscaled(),
-            power_of_ten(shift.abs())?,
-        );
+        let dividend = self.unscaled();
+        let divisor = divisor.unscaled();
+        let factor = power_of_ten(shift.abs())?;
         let unscaled = if shift >= 0 {
             quotient(&(dividend.as_ref() * factor), &divisor, rounding)
         } else {

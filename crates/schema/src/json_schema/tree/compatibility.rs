@@ -162,10 +162,8 @@ impl Changes {
             writer.length.min,
             reader.length.min,
         );
-        let (writer, reader) = (
-            writer.pattern.as_ref().map(|it| &it.text),
-            reader.pattern.as_ref().map(|it| &it.text),
-        );
+        let writer = writer.pattern.as_ref().map(|it| &it.text);
+        let reader = reader.pattern.as_ref().map(|it| &it.text);
         let (verdict, kind) = match (writer, reader) {
             _ if writer == reader => return,
             (None, _) => (Breaking, "PATTERN_ADDED"),
@@ -343,7 +341,8 @@ impl Comparison<'_> {
 
     pub(super) fn compare(&mut self, writer: NodeId, reader: NodeId) -> Option<Rc<Changes>> {
         self.spend(1)?;
-        let (writer, reader) = (self.writer.target(writer), self.reader.target(reader));
+        let writer = self.writer.target(writer);
+        let reader = self.reader.target(reader);
         let pair = (writer, reader, self.is_swapped);
         match self.results.get(&pair) {
             Some(Some(known)) => return Some(Rc::clone(known)),
@@ -388,7 +387,8 @@ impl Comparison<'_> {
     }
 
     fn schemas(&mut self, writer: NodeId, reader: NodeId, changes: &mut Changes) -> Option<()> {
-        let (written, read) = (&self.writer[writer].kind, &self.reader[reader].kind);
+        let written = &self.writer[writer].kind;
+        let read = &self.reader[reader].kind;
         if discriminant(written) != discriminant(read) {
             return self.other_kinds(writer, reader, changes);
         }
@@ -450,7 +450,8 @@ impl Comparison<'_> {
 
     /// Compares schemas of different kinds. One of them may be a combination that has the other as a part.
     fn other_kinds(&mut self, writer: NodeId, reader: NodeId, changes: &mut Changes) -> Option<()> {
-        let (written, read) = (&self.writer[writer].kind, &self.reader[reader].kind);
+        let written = &self.writer[writer].kind;
+        let read = &self.reader[reader].kind;
         let (candidates, kind): (Vec<(NodeId, NodeId)>, _) = match (written, read) {
             (_, Kind::Combination(sum))
                 if sum.parts.len() == 1 || sum.criterion != Criterion::All =>
@@ -516,7 +517,8 @@ impl Comparison<'_> {
         if !changes.criteria(writer, reader) {
             return Some(());
         }
-        let (written, read) = (&writer.distinct, &reader.distinct);
+        let written = &writer.distinct;
+        let read = &reader.distinct;
         let mut fits =
             |left: usize, right: usize| Some(!self.compare(written[left], read[right])?.breaks);
         let partners = maximum_matching(written.len(), read.len(), &mut fits)?;
@@ -531,7 +533,8 @@ impl Comparison<'_> {
         partners: &[Option<usize>],
         changes: &mut Changes,
     ) -> Option<()> {
-        let (written, read) = (&writer.distinct, &reader.distinct);
+        let written = &writer.distinct;
+        let read = &reader.distinct;
         let path = |index: usize| format!("{}/{index}", writer.criterion.keyword());
         for (index, partner) in partners
             .iter()
@@ -545,10 +548,8 @@ impl Comparison<'_> {
         }
         // The first branches without a partner are most likely two versions of one.
         let taken: BTreeSet<usize> = partners.iter().flatten().copied().collect_set();
-        let (left, right) = (
-            partners.iter().position(Option::is_none)?,
-            (0..read.len()).find(|it| !taken.contains(it))?,
-        );
+        let left = partners.iter().position(Option::is_none)?;
+        let right = (0..read.len()).find(|it| !taken.contains(it))?;
         let cause = self.compare(written[left], read[right])?;
         let cause = || {
             cause
@@ -566,7 +567,8 @@ impl Changes {
     /// Compares the keywords and the sizes of two combinations. Returns whether their branches can be compared.
     fn criteria(&mut self, writer: &Combination, reader: &Combination) -> bool {
         if writer.criterion != reader.criterion {
-            let (is_single, reads_single) = (writer.parts.len() == 1, reader.parts.len() == 1);
+            let is_single = writer.parts.len() == 1;
+            let reads_single = reader.parts.len() == 1;
             let is_extended = reader.criterion == Criterion::Any
                 || (is_single && (reads_single || reader.criterion == Criterion::One))
                 || (reads_single && writer.criterion == Criterion::All);

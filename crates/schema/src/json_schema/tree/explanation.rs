@@ -86,7 +86,9 @@ pub(super) fn explain(change: &Change) -> Difference {
 
 /// Returns the property that a path leads to, in words, and the keyword at its end.
 fn subject(path: &str) -> (String, &str) {
-    let (mut name, mut keyword, mut parts) = (String::new(), "", path.split('/'));
+    let mut name = String::new();
+    let mut keyword = "";
+    let mut parts = path.split('/');
     while let Some(part) = parts.next() {
         match part {
             "properties" | "required" | "dependencies" => {

@@ -236,9 +236,7 @@ fn join(base: &str, relative: &str) -> String {
             segment => segments.push(segment),
         }
     }
-    let (before, after) = (
-        if origin.is_empty() { "" } else { "/" },
-        if relative.ends_with('/') { "/" } else { "" },
-    );
+    let before = if origin.is_empty() { "" } else { "/" };
+    let after = if relative.ends_with('/') { "/" } else { "" };
     format!("{origin}{before}{}{after}", segments.join("/"))
 }

@@ -8,7 +8,8 @@ pub(super) fn maximum_matching(
     right: usize,
     fits: &mut dyn FnMut(usize, usize) -> Option<bool>,
 ) -> Option<Vec<Option<usize>>> {
-    let (mut partners, mut owners) = (vec![None; left], vec![None::<usize>; right]);
+    let mut partners = vec![None; left];
+    let mut owners = vec![None::<usize>; right];
     // Branches mostly keep their order, so the one after the last partner is tried first.
     let mut next = 0;
     for item in 0..left {

@@ -319,7 +319,8 @@ impl<'a> Parser<'a> {
     /// Adds the kind that `type` names, and one for the keywords of each other type.
     fn types(&mut self, kinds: &mut Vec<Kind>) -> Result<()> {
         let written = self.get("type");
-        let (mut names, mut named) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut named = Vec::new();
         for json in written.map_or(&[][..], |json| {
             json.as_array().unwrap_or(std::slice::from_ref(json))
         }) {
@@ -589,7 +590,9 @@ fn names(json: &Json) -> Option<BTreeSet<Box<str>>> {
 
 /// Returns a pattern unless a bracket is unpaired. The dialects of regular expressions differ, so no more is refused.
 fn pattern(text: &str) -> Option<Pattern> {
-    let (mut groups, mut in_class, mut characters) = (0_usize, false, text.chars());
+    let mut groups = 0_usize;
+    let mut in_class = false;
+    let mut characters = text.chars();
     while let Some(character) = characters.next() {
         match character {
             '\\' if characters.next()? == 'Q' => {
@@ -613,7 +616,8 @@ fn pattern(text: &str) -> Option<Pattern> {
 /// Makes each reference point past other references. A cycle of references alone allows any value.
 fn shorten_references(nodes: &mut [Node]) {
     for start in 0..nodes.len() {
-        let (mut chain, mut end) = (Vec::new(), NodeId(start));
+        let mut chain = Vec::new();
+        let mut end = NodeId(start);
         while let Kind::Reference(next) = nodes[end.0].kind {
             nodes[end.0].kind = Kind::Any;
             chain.push(std::mem::replace(&mut end, next));

@@ -145,10 +145,8 @@ fn references_are_found_by_pointer_id_anchor_and_name() {
 
 #[test]
 fn incompatibilities_name_the_property_the_reason_and_the_way_out() {
-    let (a, closed) = (
-        r#""a":{"type":"string"}"#,
-        r#","additionalProperties":false"#,
-    );
+    let a = r#""a":{"type":"string"}"#;
+    let closed = r#","additionalProperties":false"#;
     let inner = |schema: &str| {
         object(
             &format!(r#""o":{}"#, object(&format!(r#""a":{schema}"#), "")),
@@ -216,10 +214,8 @@ fn incompatibilities_name_the_property_the_reason_and_the_way_out() {
 #[test]
 fn the_lenient_policy_lets_optional_properties_come_and_go() {
     for more in ["", r#","additionalProperties":false"#] {
-        let (with, without) = (
-            parse(&object(r#""a":{"type":"string"}"#, more)),
-            parse(&object("", more)),
-        );
+        let with = parse(&object(r#""a":{"type":"string"}"#, more));
+        let without = parse(&object("", more));
         let count = |policy| {
             with.incompatibilities(&without, policy).len()
                 + without.incompatibilities(&with, policy).len()
@@ -412,7 +408,9 @@ fn values_are_validated() {
 
 #[test]
 fn records_keep_their_digits() {
-    let (schema, mut bytes, mut text) = (parse("true"), Vec::new(), String::new());
+    let schema = parse("true");
+    let mut bytes = Vec::new();
+    let mut text = String::new();
     schema
         .from_json(
             "{ \"a\": [1.10, 1e400, {}, []],\n \"b\": \"\\u00e9\" }",

@@ -101,7 +101,8 @@ impl Validator<'_> {
 
     fn check(&mut self, id: NodeId, json: &Json) -> Outcome {
         self.spend(1)?;
-        let (tree, id) = (self.tree, self.tree.target(id));
+        let tree = self.tree;
+        let id = self.tree.target(id);
         self.depth += 1;
         let outcome = match (&tree[id].kind, &json.content) {
             (Kind::Object(object), Content::Object(members)) => {
@@ -171,7 +172,8 @@ impl Validator<'_> {
                 .iter()
                 .try_for_each(|part| self.check(*part, json));
         }
-        let (mut matches, mut cause) = (0, None::<Box<Failure>>);
+        let mut matches = 0;
+        let mut cause = None::<Box<Failure>>;
         let depth = |failure: &Failure| {
             if let Failure::Invalid(path, _) = failure {
                 path.len()
@@ -207,7 +209,8 @@ impl Validator<'_> {
     fn array(&mut self, id: NodeId, array: &Array, items: &[Json], json: &Json) -> Outcome {
         self.spend(items.len())?;
         check_count(items.len(), array.length, "items")?;
-        let (mut contained, mut seen) = (0, HashSet::new());
+        let mut contained = 0;
+        let mut seen = HashSet::new();
         for (index, item) in items.iter().enumerate() {
             let rest = if array.limits_rest {
                 array.additional
@@ -305,7 +308,8 @@ impl Validator<'_> {
         json: &Json,
         member: Member<'_>,
     ) -> Result<bool, Box<Failure>> {
-        let (tree, mut pending) = (self.tree, vec![id]);
+        let tree = self.tree;
+        let mut pending = vec![id];
         while let Some(id) = pending.pop().map(|id| tree.target(id)) {
             self.spend(1)?;
             let covers_rest = |additional, unevaluated: Option<_>| {
@@ -396,7 +400,8 @@ fn occurs(pattern: &Pattern, text: &str) -> Result<bool, Box<Failure>> {
 
 fn check_count(count: usize, bounds: Bounds, what: &str) -> Outcome {
     let count = i64::try_from(count).unwrap_or(i64::MAX);
-    let (min, max) = (bounds.min.unwrap_or(0), bounds.max.unwrap_or(i64::MAX));
+    let min = bounds.min.unwrap_or(0);
+    let max = bounds.max.unwrap_or(i64::MAX);
     require(count >= min, || {
         format!("has {count} {what}; expected at least {min}")
     })?;

@@ -94,7 +94,8 @@ impl Target {
 
     /// Writes options into a field of a descriptor, unless there are none.
     pub(super) fn write(self, options: &[ProtoOption], owner: &mut Encoder, number: u32) {
-        let (mut encoder, mut meta) = (Encoder::default(), Encoder::default());
+        let mut encoder = Encoder::default();
+        let mut meta = Encoder::default();
         for option in options {
             if !option.is_custom {
                 let message = self.message();

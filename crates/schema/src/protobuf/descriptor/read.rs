@@ -92,7 +92,8 @@ impl Reader {
             .iter()
             .map(enumeration)
             .collect::<Result<_>>()?;
-        let (extends, mut indexes) = (&mut definitions.extends, HashMap::new());
+        let extends = &mut definitions.extends;
+        let mut indexes = HashMap::new();
         for encoded in owner.messages(numbers[2])? {
             let message = type_name(&encoded, 2)?;
             let index = *indexes.entry(message.clone()).or_insert(extends.len());
@@ -201,10 +202,8 @@ impl Reader {
 
 fn enumeration(encoded: &Decoded<'_>) -> Result<Arc<Enum>> {
     let value = |value: &Decoded<'_>| {
-        let (number, options) = (
-            value.integer(2).unwrap_or_default(),
-            options::ENUM_VALUE.read(value, 3)?,
-        );
+        let number = value.integer(2).unwrap_or_default();
+        let options = options::ENUM_VALUE.read(value, 3)?;
         Ok(EnumValue {
             name: name(value)?,
             number,
@@ -232,8 +231,9 @@ fn service(encoded: &Decoded<'_>) -> Result<Service> {
                 is_stream: method.integer(stream) == Some(1),
             })
         };
-        let (request, response, options) =
-            (type_(2, 5)?, type_(3, 6)?, options::METHOD.read(method, 4)?);
+        let request = type_(2, 5)?;
+        let response = type_(3, 6)?;
+        let options = options::METHOD.read(method, 4)?;
         Ok(Method {
             name: name(method)?,
             position: None,

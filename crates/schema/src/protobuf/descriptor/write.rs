@@ -89,7 +89,8 @@ impl Writer<'_> {
     }
 
     fn message(&mut self, outer: &str, message: &syntax::Message) -> Encoder {
-        let (file, scope) = (self.file, qualified(outer, &message.name));
+        let file = self.file;
+        let scope = qualified(outer, &message.name);
         let mut encoder = Encoder::named(&message.name);
         let mut oneofs = Vec::new();
         for oneof in message

@@ -67,7 +67,8 @@ impl<'a> Encoder<'a> {
                 "the value is nested more than {MAX_DEPTH} levels deep"
             )));
         }
-        let (message, mut bytes) = (&self.file.messages[index], Vec::new());
+        let message = &self.file.messages[index];
+        let mut bytes = Vec::new();
         match (well_known(message), self.peek()?) {
             (Some(WellKnown::Wrapper | WellKnown::Collection), _) => {
                 self.field(&message.fields[0], &mut bytes)?;
@@ -93,7 +94,9 @@ impl<'a> Encoder<'a> {
 
     fn members(&mut self, message: &'a Message, skipped: Option<&str>) -> Result<Vec<u8>> {
         self.open(&Token::Object)?;
-        let (mut fields, mut oneofs, mut first) = (BTreeMap::new(), HashMap::new(), true);
+        let mut fields = BTreeMap::new();
+        let mut oneofs = HashMap::new();
+        let mut first = true;
         while let Some(name) = self.reader.key(&mut first)? {
             if Some(&*name) == skipped {
                 self.reader.skip()?;
@@ -143,7 +146,8 @@ impl<'a> Encoder<'a> {
     }
 
     fn field(&mut self, field: &Field, bytes: &mut Vec<u8>) -> Result<()> {
-        let (mut first, mut buffer) = (true, Vec::new());
+        let mut first = true;
+        let mut buffer = Vec::new();
         if let Some((key, value)) = self.file.map_entry(field) {
             self.open(&Token::Object)?;
             let mut keys = HashSet::new();
@@ -242,8 +246,11 @@ impl<'a> Encoder<'a> {
 
     /// The message of a type that the schema lacks is read in Base64.
     fn any(&mut self, bytes: &mut Vec<u8>) -> Result<()> {
-        let (start, mut first) = (self.reader.clone(), true);
-        let (mut url, mut value, mut count) = (None, None, 0);
+        let start = self.reader.clone();
+        let mut first = true;
+        let mut url = None;
+        let mut value = None;
+        let mut count = 0;
         self.open(&Token::Object)?;
         while let Some(name) = self.reader.key(&mut first)? {
             match (&*name, self.peek()?) {
@@ -257,10 +264,8 @@ impl<'a> Encoder<'a> {
         if count == 0 {
             return Ok(());
         }
-        let (url, end) = (
-            url.ok_or_else(|| Error::data("an `Any` needs the member `@type`"))?,
-            self.reader.clone(),
-        );
+        let url = url.ok_or_else(|| Error::data("an `Any` needs the member `@type`"))?;
+        let end = self.reader.clone();
         let message =
             message_of_url(self.file, &url).map(|index| (index, &self.file.messages[index]));
         let packed = match (message, value.filter(|_| count == 2)) {

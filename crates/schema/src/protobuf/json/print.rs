@@ -183,7 +183,8 @@ impl Printer<'_> {
     }
 
     fn map(&mut self, key: &Field, value: &Field, own: &Values<'_>) -> Result<()> {
-        let (mut entries, mut indexes) = (Vec::new(), HashMap::new());
+        let mut entries = Vec::new();
+        let mut indexes = HashMap::new();
         for (_, entry) in own {
             let mut fields = Input(content(*entry)?).fields()?;
             fields.sort_by_key(|(number, _)| *number);

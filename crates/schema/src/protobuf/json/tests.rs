@@ -82,10 +82,8 @@ fn printed(hex: &str) -> Result<String, String> {
     let bytes = (0..hex.len())
         .step_by(2)
         .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
-    let (payload, mut json) = (
-        [0].into_iter().chain(bytes).collect::<Vec<_>>(),
-        String::new(),
-    );
+    let payload = [0].into_iter().chain(bytes).collect::<Vec<_>>();
+    let mut json = String::new();
     File::parse(SCHEMA, &[])
         .unwrap()
         .to_json(&payload, &mut json)

@@ -14,7 +14,8 @@ use std::{collections::HashMap, sync::Arc};
 type Result<T> = std::result::Result<T, ParseError>;
 
 pub(super) fn link(source: &Arc<Source>, references: &[(Arc<str>, Arc<Source>)]) -> Result<File> {
-    let (mut names, mut declared) = (Names::default(), Vec::new());
+    let mut names = Names::default();
+    let mut declared = Vec::new();
     for (name, source) in references {
         names
             .declare_file(Some(name), source, &mut declared)
@@ -263,7 +264,8 @@ impl File {
             _ => map.type_name.clone(),
         };
         let field = |name: &str, type_name: String, number| {
-            let (name, position) = (name.to_owned(), map.position);
+            let name = name.to_owned();
+            let position = map.position;
             Arc::new(syntax::Field {
                 name,
                 position,

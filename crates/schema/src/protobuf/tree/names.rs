@@ -214,7 +214,8 @@ impl Declarer<'_> {
         {
             return Err(error(position, format!("`{full_name}` is defined twice")));
         }
-        let (file, source) = (self.file.cloned(), Arc::clone(self.source));
+        let file = self.file.cloned();
+        let source = Arc::clone(self.source);
         let declaration = Arc::new(Declaration {
             full_name,
             file,

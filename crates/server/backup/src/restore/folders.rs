@@ -111,7 +111,8 @@ pub(super) fn finish(
     storage.checkpoint_high_watermarks()?;
     storage.checkpoint_log_start_offsets()?;
     storage.shutdown(BrokerEpoch::NONE)?;
-    let (fs, dir) = (&*host.files, config.metadata_log_dir());
+    let fs = &*host.files;
+    let dir = config.metadata_log_dir();
     if config.node.process_roles.controller {
         // Without that folder, a directory with logs counts as one that has lost its metadata.
         let written = fs

@@ -32,9 +32,11 @@ impl LogWriter<'_> {
         sources: &[Source<'_>],
         report: &mut RestoreReport,
     ) -> Result<(), Error> {
-        let (mut downloads, now_ms) = (Downloads::new(repository, chunks(sources)), self.now_ms);
+        let mut downloads = Downloads::new(repository, chunks(sources));
+        let now_ms = self.now_ms;
         for source in sources {
-            let (log, copy) = (self.create(source)?, source.copy);
+            let log = self.create(source)?;
+            let copy = source.copy;
             if let Some(tiered) = &self.tiered {
                 report
                     .warnings
@@ -55,7 +57,8 @@ impl LogWriter<'_> {
                         log.skip_to(chunk.end, now_ms)?;
                     }
                     batches => {
-                        let (log, batches) = (log.clone(), batches?);
+                        let log = log.clone();
+                        let batches = batches?;
                         report.bytes += batches.len() as u64;
                         self.host
                             .threads

@@ -162,7 +162,8 @@ fn what_somebody_else_has_cancelled_changed_or_deleted_is_left_alone() {
 
 #[test]
 fn preferred_leaders_are_elected_before_the_end() {
-    let (mut cluster, now) = (cluster(2, &[&[1, 2], &[1, 2]]), Instant::now());
+    let mut cluster = cluster(2, &[&[1, 2], &[1, 2]]);
+    let now = Instant::now();
     let mut execution = Execution::new(plan(&cluster, &Goal::leaders()), Limits::default(), now);
     let planned = execution.step(&cluster, now).start.remove(0);
     begin(&mut cluster, &planned);

@@ -212,7 +212,8 @@ impl<'a> Layout<'a> {
     fn count(&mut self, partition: usize, broker: usize, change: i64) {
         let is_copied = !self.has_today(partition, broker);
         let PlannedPartition { size, topic, .. } = self.partitions[partition];
-        let (planned, bytes) = (&mut self.brokers[broker], size * i128::from(change));
+        let planned = &mut self.brokers[broker];
+        let bytes = size * i128::from(change);
         planned.bytes += bytes;
         if let Some(room) = planned.room.as_mut().filter(|_| is_copied) {
             *room -= bytes;
@@ -227,7 +228,8 @@ impl<'a> Layout<'a> {
                 .brokers()
                 .map(|broker| self.brokers[broker].id)
                 .collect();
-            let (from, size) = (planned.state.origin(), planned.state.size());
+            let from = planned.state.origin();
+            let size = planned.state.size();
             let running = planned
                 .state
                 .is_reassigning()
@@ -265,7 +267,8 @@ fn brokers(cluster: &Cluster, goal: &Goal) -> Vec<PlannedBroker> {
         .collect_map();
     let room = cluster.room(goal.min_free);
     let planned = |id| {
-        let (broker, is_drained) = (cluster.brokers.get(&id), goal.drain.contains(&id));
+        let broker = cluster.brokers.get(&id);
+        let is_drained = goal.drain.contains(&id);
         PlannedBroker {
             id,
             rack: broker.map(|broker| racks[&broker.rack]),

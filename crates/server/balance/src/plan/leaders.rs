@@ -145,7 +145,9 @@ struct Exchange {
 
 /// Makes exchanges until no broker can pass a leader, directly or through others, to a broker with two fewer.
 fn even_totals(layout: &mut Layout<'_>, topics: &mut [Handovers], counts: &mut Counts) {
-    let (available, mut open, mut first_topic) = (layout.available(), layout.available(), 0);
+    let available = layout.available();
+    let mut open = layout.available();
+    let mut first_topic = 0;
     while let Some(from) = open
         .iter()
         .copied()

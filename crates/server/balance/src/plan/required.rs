@@ -72,7 +72,8 @@ fn change(
     available: &[usize],
 ) -> Result<(), Obstacle> {
     let planned = &layout.partitions[partition];
-    let (id, size) = (planned.id, planned.state.size());
+    let id = planned.id;
+    let size = planned.state.size();
     if planned.state.leader.is_none() {
         return Err(Obstacle::Offline(id.clone()));
     }

@@ -155,7 +155,8 @@ fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
         .map(|broker| count(layout, *broker))
         .collect_set();
     let brokers = layout.brokers.len();
-    let (mut is_blocked, mut is_served) = (vec![false; brokers * brokers], vec![false; brokers]);
+    let mut is_blocked = vec![false; brokers * brokers];
+    let mut is_served = vec![false; brokers];
     let mut moves = 0;
     while let Some(&(fewest, to)) = by_count.iter().find(|(_, broker)| !is_served[*broker]) {
         let mut sources = by_count
@@ -181,11 +182,13 @@ fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
 
 /// Returns the replica to move between two brokers. It evens out their sizes, and their shares of its topic.
 fn choose(layout: &Layout<'_>, from: usize, to: usize, round: usize) -> Option<usize> {
-    let (source, target) = (&layout.brokers[from], &layout.brokers[to]);
+    let source = &layout.brokers[from];
+    let target = &layout.brokers[to];
     let ideal =
         (source.bytes - target.bytes).max(0) / (source.held.len() - target.held.len()) as i128;
     // A replica is compared with others that are far away in the list, and so mostly of other topics.
-    let (count, start) = (source.held.len(), scramble(round));
+    let count = source.held.len();
+    let start = scramble(round);
     let stride = (count / SAMPLE).max(1);
     let order = (0..stride).flat_map(|offset| (offset..count).step_by(stride));
     let candidates = order.map(|position| source.held[(start + position) % count]);
@@ -228,10 +231,8 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
     if gap(layout) <= (average / SIZE_TOLERANCE_DIVISOR).max(MIN_SIZE_TOLERANCE) {
         return false;
     }
-    let (large, mut small) = (
-        movable_by_size(layout, from, to),
-        movable_by_size(layout, to, from),
-    );
+    let large = movable_by_size(layout, from, to);
+    let mut small = movable_by_size(layout, to, from);
     small.reverse();
     let mut has_moved = false;
     for partition in large.into_iter().rev() {

@@ -171,20 +171,17 @@ impl<'a> Access<'a> {
     /// Returns a function that tells which topics the sender may describe, for work that outlives the request.
     pub(crate) fn describable_topics(&self) -> Option<impl Fn(&str) -> bool + Send + Sync + use<>> {
         self.judge.as_ref()?;
-        let (node, requester) = (
-            self.context.services().node.clone(),
-            self.context.requester(),
-        );
-        let (node, principal, address) = (
-            Arc::downgrade(&node),
-            requester.principal.clone(),
-            requester.address,
-        );
+        let node = self.context.services().node.clone();
+        let requester = self.context.requester();
+        let node = Arc::downgrade(&node);
+        let principal = requester.principal.clone();
+        let address = requester.address;
         Some(move |topic: &str| {
             let Some(node) = node.upgrade() else {
                 return false;
             };
-            let (subject, image) = (principal.at(address), node.image());
+            let subject = principal.at(address);
+            let image = node.image();
             node.access_control.as_ref().is_none_or(|control| {
                 control
                     .authorizer
@@ -253,8 +250,8 @@ impl<'a> Access<'a> {
         reason: &dyn Display,
     ) -> ErrorCode {
         if self.denials.replace(self.denials.get().saturating_add(1)) < MAX_AUDITED_DENIALS {
-            let (context, resource) =
-                (self.context, format!("{}:{name}", permission.resource_type));
+            let context = self.context;
+            let resource = format!("{}:{name}", permission.resource_type);
             let operation = permission.operation.name();
             audit::explained_denial(
                 context.actor(),

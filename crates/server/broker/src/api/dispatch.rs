@@ -24,7 +24,8 @@ pub(crate) fn start(
     let Some([k0, k1, v0, v1]) = frame.first_chunk().copied() else {
         return Err(Error::NoHeader(length));
     };
-    let (raw_key, version) = (i16::from_be_bytes([k0, k1]), i16::from_be_bytes([v0, v1]));
+    let raw_key = i16::from_be_bytes([k0, k1]);
+    let version = i16::from_be_bytes([v0, v1]);
     let key = ApiKey::try_from(raw_key).map_err(|_| Error::UnknownKey(raw_key))?;
     let spec = connection
         .served

@@ -61,7 +61,8 @@ mod tests {
 
     #[test]
     fn a_grant_is_for_one_permission_one_name_and_one_image() {
-        let (mut grants, image) = (Grants::default(), Arc::default());
+        let mut grants = Grants::default();
+        let image = Arc::default();
         grants.insert(&image, READ, "a");
         assert!(grants.contains(&image, READ, "a"));
         for (permission, name) in [
@@ -83,7 +84,8 @@ mod tests {
 
     #[test]
     fn a_client_cannot_fill_the_memory() {
-        let (mut grants, image) = (Grants::default(), Arc::default());
+        let mut grants = Grants::default();
+        let image = Arc::default();
         grants.insert(&image, READ, &"x".repeat(MAX_NAME_BYTES + 1));
         assert!(grants.granted.is_empty());
         (0..1000).for_each(|number| grants.insert(&image, READ, &number.to_string()));

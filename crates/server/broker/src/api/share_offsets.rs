@@ -155,10 +155,8 @@ async fn high_watermarks(
     partitions: Vec<PartitionId>,
 ) -> BTreeMap<PartitionId, Result<Offset, ErrorCode>> {
     let image = services.node.image();
-    let (mut ends, mut requests) = (
-        BTreeMap::new(),
-        BTreeMap::<NodeId, ListOffsetsRequest>::new(),
-    );
+    let mut ends = BTreeMap::new();
+    let mut requests = BTreeMap::<NodeId, ListOffsetsRequest>::new();
     for id @ (topic_id, index) in partitions {
         ends.insert(id, Err(ErrorCode::LEADER_NOT_AVAILABLE));
         let Some(topic) = image.topic(topic_id) else {

@@ -49,8 +49,10 @@ pub(super) async fn run(
     status: Arc<Mutex<Status>>,
     inbox: Inbox,
 ) {
-    let (config, other_brokers) = (node.config.backup(), OtherBrokers::new(node.clone()));
-    let (interval, mut backoff) = (config.mainstem_backup_interval_ms, FIRST_BACKOFF);
+    let config = node.config.backup();
+    let other_brokers = OtherBrokers::new(node.clone());
+    let interval = config.mainstem_backup_interval_ms;
+    let mut backoff = FIRST_BACKOFF;
     let mut coordinator = Coordinator {
         node,
         config,
@@ -88,7 +90,8 @@ impl Coordinator {
             .survey()
             .await
             .inspect_err(|_| self.node.set_backup_horizon_ms(i64::MIN))?;
-        let (image, coordinator) = (self.node.image(), self.node.node_id);
+        let image = self.node.image();
+        let coordinator = self.node.node_id;
         if messages::coordinator(&image) != Some(coordinator) {
             self.status.lock().expiry_failure = None;
             return Ok(());
@@ -120,7 +123,8 @@ impl Coordinator {
 
     /// Looks at the bucket, and returns the number of the next point.
     async fn survey(&mut self) -> Result<u64, Error> {
-        let (repository, image) = (&self.repository, self.node.image());
+        let repository = &self.repository;
+        let image = self.node.image();
         if !self.has_claimed {
             repository.claim(&self.node.cluster_id).await?;
             self.has_claimed = true;
@@ -156,7 +160,8 @@ impl Coordinator {
         let image = self.node.image();
         self.ask(brokers, step(Step::Release)).await?;
         check_leaders(&held, &image)?;
-        let (mut uploading, mut indexes) = (brokers.to_vec(), Vec::new());
+        let mut uploading = brokers.to_vec();
+        let mut indexes = Vec::new();
         while !uploading.is_empty() {
             for (broker, response) in self
                 .ask(&std::mem::take(&mut uploading), step(Step::Upload))

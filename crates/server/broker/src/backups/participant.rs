@@ -160,9 +160,11 @@ impl Participant {
             tokio::time::sleep(Duration::from_millis(200) * self.node.node_id.0.unsigned_abs())
                 .await;
         }
-        let (hold, begun) = (Hold(self.led()), Instant::now());
+        let hold = Hold(self.led());
+        let begun = Instant::now();
         // Before the hold: a leader that was not settled then may have had too low a high watermark.
-        let (before, is_settled) = (fingerprint(&hold.0), self.describe(&hold.0));
+        let before = fingerprint(&hold.0);
+        let is_settled = self.describe(&hold.0);
         let cuts = hold.0.iter().map(|partition| cut(partition)).collect();
         sender
             .send(is_settled.and_then(|_| self.describe(&hold.0)))
@@ -276,7 +278,8 @@ mod tests {
         let mut producer = server.connect();
         producer.create("t", 1);
         let partition = server.services().topics.partition("t", 0).unwrap();
-        let (hold, end) = (Hold(vec![partition.clone()]), cut(&partition).end);
+        let hold = Hold(vec![partition.clone()]);
+        let end = cut(&partition).end;
         producer.send(
             9,
             &ProduceRequest {

@@ -62,12 +62,11 @@ impl Status {
     /// Returns lines for `mainstem doctor`.
     pub(crate) fn problems(&self, now_ms: i64) -> Vec<String> {
         // A broker that is not the coordinator learns of a point up to one interval late.
-        let (age, max_age) = (
-            self.age(now_ms),
-            self.interval
-                .saturating_mul(3)
-                .saturating_add(FAILURE_TOLERANCE * 2),
-        );
+        let age = self.age(now_ms);
+        let max_age = self
+            .interval
+            .saturating_mul(3)
+            .saturating_add(FAILURE_TOLERANCE * 2);
         let lines = [
             self.failure
                 .as_ref()

@@ -163,7 +163,8 @@ impl Balancer {
         let plan = self.trigger.plan(cluster, &lost);
         self.warn(plan.obstacles.first().map(ToString::to_string));
         if !plan.moves.is_empty() {
-            let (partitions, bytes) = (plan.moves.len(), plan.bytes());
+            let partitions = plan.moves.len();
+            let bytes = plan.bytes();
             tracing::info!(
                 partitions,
                 bytes,

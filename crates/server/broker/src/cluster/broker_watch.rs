@@ -86,7 +86,9 @@ impl BrokerWatch {
         let endpoint = broker
             .endpoint(&inter_broker_listener(&node.config))
             .or(broker.endpoints.first())?;
-        let (node, voter, endpoint) = (node.clone(), voter.clone(), endpoint.clone());
+        let node = node.clone();
+        let voter = voter.clone();
+        let endpoint = endpoint.clone();
         let watch = Self {
             node,
             voter,
@@ -100,7 +102,8 @@ impl BrokerWatch {
     async fn run(self) {
         loop {
             let (first, address) = self.reach().await;
-            let (mut next, mut short_lived) = (Some(first), 0);
+            let mut next = Some(first);
+            let mut short_lived = 0;
             while let Some(stream) = next {
                 let opened = Instant::now();
                 self.wait_until_closed(stream).await;
@@ -146,7 +149,8 @@ impl BrokerWatch {
 
     /// Connects again, and reports each refusal to the controller if it leads. Gives up when the session has timed out anyway.
     async fn probe(&self, address: SocketAddr, closed_at: Instant) -> Option<Stream> {
-        let (broker, epoch) = (self.broker, self.epoch);
+        let broker = self.broker;
+        let epoch = self.epoch;
         let mut is_logged = false;
         while closed_at.elapsed() < self.node.config.node.broker_session_timeout_ms {
             match self.connect(address).await {

@@ -83,7 +83,8 @@ impl Creations {
                 // Somebody else's comes first.
                 Some(_) => continue,
                 None => {
-                    let (client, of_topic) = (client.clone(), CreatedTopic::default());
+                    let client = client.clone();
+                    let of_topic = CreatedTopic::default();
                     let creation = Creation {
                         client,
                         wanted,

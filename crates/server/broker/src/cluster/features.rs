@@ -213,7 +213,8 @@ pub(crate) fn adopt(found: Vec<Record>, ours: Vec<Record>) -> Result<Vec<Record>
 }
 
 fn out_of_range(level: &FeatureLevelRecord, range: VersionRange) -> Error {
-    let (name, found) = (&level.name, level.feature_level);
+    let name = &level.name;
+    let found = level.feature_level;
     let VersionRange { min, max } = range;
     let advice = match found < min {
         true => {
@@ -316,10 +317,8 @@ mod tests {
             })
         };
         let ours = [bootstrap(&[]), vec![cluster_min_in_sync_replicas(2)]].concat();
-        let (newest, elr) = (
-            feature::MAX_METADATA_VERSION_LEVEL,
-            feature::ELIGIBLE_LEADER_REPLICAS_VERSION,
-        );
+        let newest = feature::MAX_METADATA_VERSION_LEVEL;
+        let elr = feature::ELIGIBLE_LEADER_REPLICAS_VERSION;
         let version = level(feature::METADATA_VERSION, newest);
         for (found, adopted) in [
             (vec![version.clone()], vec![version.clone()]),

@@ -25,7 +25,8 @@ pub(crate) fn cluster_id(
     config: &ServerConfig,
     storage: &LogManager,
 ) -> Result<Option<String>, StartError> {
-    let (files, dir) = (&*host.files, config.metadata_log_dir());
+    let files = &*host.files;
+    let dir = config.metadata_log_dir();
     let file = dir.join(META_PROPERTIES);
     let owner = quorum::owner(files, &dir)?;
     let found = storage

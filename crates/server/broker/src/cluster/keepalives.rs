@@ -47,10 +47,8 @@ pub(crate) async fn run(
             return;
         }
     };
-    let (network, credentials) = (
-        node.host.network.clone(),
-        node.security.to_controllers.clone(),
-    );
+    let network = node.host.network.clone();
+    let credentials = node.security.to_controllers.clone();
     let connections =
         ControllerConnections::new(&node.config, &node.cluster_id, network, credentials);
     thread.spawn(

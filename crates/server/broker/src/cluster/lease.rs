@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn a_lease_ends_when_the_controller_could_end_the_session() {
-        let (lease, start) = (Lease::default(), Instant::now());
+        let lease = Lease::default();
+        let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let covered = |lease: &Lease| {
             (0..40_000)

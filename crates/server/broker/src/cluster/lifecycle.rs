@@ -114,11 +114,10 @@ impl Lifecycle {
                 .0,
             ..Default::default()
         };
-        let (start, session) = (
-            Instant::now(),
-            self.node.config.node.broker_session_timeout_ms,
-        );
-        let (mut is_waiting, mut is_taken) = (false, false);
+        let start = Instant::now();
+        let session = self.node.config.node.broker_session_timeout_ms;
+        let mut is_waiting = false;
+        let mut is_taken = false;
         loop {
             match self.controller.send_and_apply(registration.clone()).await {
                 Ok(registered) => {

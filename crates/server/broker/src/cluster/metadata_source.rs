@@ -154,7 +154,8 @@ fn static_voters(config: &ServerConfig) -> impl Iterator<Item = (NodeId, VoterEn
         .0
         .iter()
         .map(move |voter| {
-            let (listener, host) = (listener.clone(), Text::from(voter.host.clone()));
+            let listener = listener.clone();
+            let host = Text::from(voter.host.clone());
             (
                 voter.id,
                 VoterEndpoint {

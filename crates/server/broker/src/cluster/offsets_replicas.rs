@@ -42,7 +42,9 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
         .and_then(|count| usize::try_from(count).ok())
         .unwrap_or(1);
     let mut known = BTreeSet::new();
-    let (mut is_due, mut has_warned, mut checked) = (true, false, None);
+    let mut is_due = true;
+    let mut has_warned = false;
+    let mut checked = None;
     loop {
         tokio::time::sleep(INTERVAL).await;
         let image = node.image();

@@ -113,11 +113,9 @@ impl ClientMetrics {
         client: &ClientInstance<'_>,
         request: &PushTelemetryRequest,
     ) -> Result<(), ErrorCode> {
-        let (demand, id, now) = (
-            self.demand(client),
-            client.instance_id,
-            self.begun.elapsed(),
-        );
+        let demand = self.demand(client);
+        let id = client.instance_id;
+        let now = self.begun.elapsed();
         let compression = u8::try_from(request.compression_type)
             .ok()
             .and_then(|id| Compression::from_id(id).ok());

@@ -97,7 +97,8 @@ impl Principal {
             &reader.read_string(true).ok()?,
             &reader.read_string(true).ok()?,
         );
-        let (is_token, mut principal) = (reader.read_bool().ok()?, Some(plain));
+        let is_token = reader.read_bool().ok()?;
+        let mut principal = Some(plain);
         let read = reader.read_tagged_fields(|tag, field| {
             if tag == GROUPS_TAG {
                 let text = field.take(field.remaining())?;
@@ -125,7 +126,8 @@ fn compact(text: &str) -> Vec<u8> {
 impl From<Identity> for Principal {
     fn from(identity: Identity) -> Self {
         let (principal_type, name) = identity.principal.split_once(':').unwrap_or_default();
-        let (principal_type, name) = (Text::copy_from(principal_type), Text::copy_from(name));
+        let principal_type = Text::copy_from(principal_type);
+        let name = Text::copy_from(name);
         Self {
             principal_type,
             name,

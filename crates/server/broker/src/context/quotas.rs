@@ -43,7 +43,8 @@ pub(crate) struct Quotas {
 
 impl Quotas {
     pub(crate) fn new(config: &ServerConfig) -> Self {
-        let (quota, mutations) = (&config.quota, config.client_quotas());
+        let quota = &config.quota;
+        let mutations = config.client_quotas();
         Self {
             is_set: Default::default(),
             rules: ArcSwap::default(),
@@ -148,7 +149,8 @@ impl Quotas {
 
     /// Returns the accounts of the types that are still set.
     pub(crate) fn usage(&self) -> Vec<Usage> {
-        let (now, mut all) = (self.begun.elapsed(), Vec::new());
+        let now = self.begun.elapsed();
+        let mut all = Vec::new();
         for ledger in &self.ledgers {
             all.extend(
                 ledger

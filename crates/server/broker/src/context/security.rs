@@ -146,11 +146,13 @@ impl Security {
 
     /// Fails if a listener could not use these settings.
     pub(crate) fn check(&self, config: &ServerConfig) -> Result<(), String> {
-        let (changes, present) = (self.changes_in(config), self.dynamic.lock().clone());
+        let changes = self.changes_in(config);
+        let present = self.dynamic.lock().clone();
         if self.listeners.is_empty() || changes == present {
             return Ok(());
         }
-        let (before, after) = (self.settings(&present).ok(), self.settings(&changes)?);
+        let before = self.settings(&present).ok();
+        let after = self.settings(&changes)?;
         // A broken file of one listener must not prevent the repair of another one.
         let is_concerned = |listener: &&Arc<SecureListener>| {
             before

@@ -134,7 +134,9 @@ impl<R: BatchRequest> Batcher<R> {
     ) -> Option<(R, BTreeMap<R::Key, Receipt>)> {
         let mut queues = self.queues.lock();
         let queue = queues.get_mut(&broker)?;
-        let (mut items, mut receipts, mut later) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut receipts = BTreeMap::new();
+        let mut later = Vec::new();
         while items.len() < MAX_ITEMS
             && let Some((item, receipt)) = queue.waiting.pop_front()
         {

@@ -45,7 +45,8 @@ impl EpochEnds {
             else {
                 continue;
             };
-            let (current, epoch) = (known.leader_epoch, epoch.min(known.leader_epoch));
+            let current = known.leader_epoch;
+            let epoch = epoch.min(known.leader_epoch);
             if known.leader == Some(self.node.node_id) {
                 let led = self
                     .topics

@@ -160,7 +160,9 @@ impl MarkerWriter {
         let WriteMarkers {
             id, mut partitions, ..
         } = effect;
-        let (begun, mut warn_after, mut backoff) = (Instant::now(), WARN_AFTER, FIRST_BACKOFF);
+        let begun = Instant::now();
+        let mut warn_after = WARN_AFTER;
+        let mut backoff = FIRST_BACKOFF;
         while !shard.is_closed() {
             let failed = self.write_once(&marker, &partitions).await;
             let Some(((topic, index), code)) = failed.first_key_value() else {

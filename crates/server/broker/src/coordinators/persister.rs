@@ -138,7 +138,8 @@ impl Persister {
             }
             self.topic_creator.create_internal(SHARE_TOPIC).await;
         }
-        let (deadline, mut backoff) = (Instant::now() + self.timeout, FIRST_BACKOFF);
+        let deadline = Instant::now() + self.timeout;
+        let mut backoff = FIRST_BACKOFF;
         let mut pending: Vec<usize> = (0..operations.len()).collect();
         loop {
             for (broker, places) in self.by_coordinator(group_id, operations, &pending) {
@@ -176,7 +177,8 @@ impl Persister {
         shard: &Arc<CoordinatorShard<GroupShard>>,
         request: InitializeState,
     ) {
-        let (persister, shard) = (self.clone(), shard.clone());
+        let persister = self.clone();
+        let shard = shard.clone();
         tasks::spawn(
             async move { shard.notify(persister.initialize(request).await.into_request()) },
         );

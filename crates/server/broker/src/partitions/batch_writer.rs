@@ -85,7 +85,8 @@ impl BatchWriter {
         if !partition.has_enough_replicas() {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
         }
-        let (version, now_ms) = (*ProduceRequest::VERSIONS.end(), self.node.now_ms());
+        let version = *ProduceRequest::VERSIONS.end();
+        let now_ms = self.node.now_ms();
         let produced = ProducedBatch {
             records,
             topic: topic.config.clone(),

@@ -194,10 +194,8 @@ impl Cleaning {
         let rounds = || shared.rounds.iter();
         let sum =
             |bytes: fn(&Report) -> u64| rounds().map(|round| bytes(&round.report)).sum::<u64>();
-        let (before, after) = (
-            sum(|report| report.bytes_before),
-            sum(|report| report.bytes_after),
-        );
+        let before = sum(|report| report.bytes_before);
+        let after = sum(|report| report.bytes_after);
         let utilizations = rounds().map(|round| round.report.key_map_utilization);
         Gauges {
             max_dirty_ratio: shared.schedule.max_dirty_ratio(),
@@ -227,7 +225,8 @@ impl Cleaning {
     /// Waits until a round may process `bytes` more, or says that it must stop.
     fn keep_pace(&self, cleaner: &Arc<Cleaner>, log: &Log, bytes: usize) -> ControlFlow<()> {
         let mut shared = self.shared.lock();
-        let (rate, now) = (shared.settings.bytes_per_second, Instant::now());
+        let rate = shared.settings.bytes_per_second;
+        let now = Instant::now();
         let until = now + shared.throttle.pause(now, bytes, rate);
         loop {
             if shared.is_stopping || !Arc::ptr_eq(&shared.cleaner, cleaner) || !log.config().compact
@@ -348,7 +347,8 @@ impl Cleaning {
     pub(crate) async fn run(self: Arc<Self>, node: Arc<NodeContext>, lease: Arc<Lease>) {
         let replicas = Replicas { node, lease };
         let _stop = StopAtEnd(self.clone());
-        let (mut rounds, mut due) = (JoinSet::new(), DueLogs::default());
+        let mut rounds = JoinSet::new();
+        let mut due = DueLogs::default();
         loop {
             let pause = self
                 .shared
@@ -385,8 +385,11 @@ impl Cleaning {
 
     /// Looks at all compacted logs. Returns those that are due and may be cleaned now.
     fn scan(&self, replicas: &Replicas) -> DueLogs {
-        let (begun, now_ms) = (Instant::now(), unix_ms());
-        let (mut dirty, mut candidates, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        let begun = Instant::now();
+        let now_ms = unix_ms();
+        let mut dirty = Vec::new();
+        let mut candidates = Vec::new();
+        let mut failed = Vec::new();
         for topic in self.topics.load().iter() {
             // What the coordinator of share groups writes are changes, so older records of a key are needed.
             if !topic.config.cleanup_policy.compact || *topic.name == *SHARE_TOPIC {

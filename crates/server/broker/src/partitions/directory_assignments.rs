@@ -61,7 +61,8 @@ impl DirectoryAssigner {
         let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<PartitionData>>> = BTreeMap::new();
         let mut count = 0;
         for log in self.storage.logs() {
-            let (partition, directory) = (log.partition(), log.directory_id());
+            let partition = log.partition();
+            let directory = log.directory_id();
             let Some(topic) = image.topic_named(&partition.topic) else {
                 continue;
             };

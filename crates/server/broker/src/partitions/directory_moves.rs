@@ -22,7 +22,8 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
         threads => usize::try_from(threads).unwrap_or(usize::MAX),
     };
     let mut pace = Pace::new("replica.alter.log.dirs.io.max.bytes.per.second");
-    let (mut running, mut resting) = (Vec::<TopicPartition>::new(), BTreeSet::new());
+    let mut running = Vec::<TopicPartition>::new();
+    let mut resting = BTreeSet::new();
     let mut looked_at = Instant::now();
     loop {
         let max_bytes = u64::from(pace.next_step(&node).await);
@@ -44,7 +45,9 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
             continue;
         }
         let step = |partition: &TopicPartition| {
-            let (storage, partition, now_ms) = (storage.clone(), partition.clone(), node.now_ms());
+            let storage = storage.clone();
+            let partition = partition.clone();
+            let now_ms = node.now_ms();
             tasks::blocking(&node.host.threads, move || {
                 storage.continue_move(&partition, max_bytes, now_ms)
             })

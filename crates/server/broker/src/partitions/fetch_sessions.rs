@@ -417,10 +417,8 @@ impl FetchSessions {
         } else {
             request.epoch + 1
         };
-        let (is_empty, has_grown) = (
-            session.partitions.is_empty(),
-            session.partitions.len() > before,
-        );
+        let is_empty = session.partitions.is_empty();
+        let has_grown = session.partitions.len() > before;
         // A client that is answered without a session begins a new one.
         if is_empty || has_grown && self.partition_count() > self.most_partitions {
             let wanted = self

@@ -103,7 +103,8 @@ impl FollowerPartition {
             caught_up_until: None,
             may_have_joined: false,
         };
-        let (role, waiters) = (Mutex::new(Some(role)), Waiters::default());
+        let role = Mutex::new(Some(role));
+        let waiters = Waiters::default();
         Arc::new(Self {
             key,
             log,
@@ -307,7 +308,8 @@ fn missing(log: &Log) -> Result<Option<Gap>, storage::Error> {
         if !log.end_before_gap(gap)? {
             return Ok(Some(gap));
         }
-        let (partition, Gap { from, to }) = (log.partition(), gap);
+        let partition = log.partition();
+        let Gap { from, to } = gap;
         tracing::warn!(%partition, %from, %to, "the end of the log is missing, and comes from the leader");
     }
     Ok(None)
@@ -347,7 +349,8 @@ fn repair(
 }
 
 fn fill(log: &Log, gap: Gap, records: Bytes, now_ms: i64) -> Result<(), storage::Error> {
-    let (partition, Gap { from, to }) = (log.partition(), gap);
+    let partition = log.partition();
+    let Gap { from, to } = gap;
     match log.fill(gap, records, now_ms) {
         Err(error @ storage::Error::UnexpectedOffset { .. }) => {
             tracing::warn!(%partition, %from, %error, "the leader's batches do not fit the gap, so the log is copied anew from there");
@@ -412,7 +415,8 @@ fn carry_out(
             log.truncate_to(end)?;
         }
         Step::StartAt(offset) => {
-            let (partition, end) = (log.partition(), log.log_end_offset());
+            let partition = log.partition();
+            let end = log.log_end_offset();
             tracing::info!(%partition, %end, %offset, "the leader lacks what comes next, so the log begins anew");
             log.truncate_fully_and_start_at(offset)?;
         }
@@ -423,8 +427,9 @@ fn carry_out(
 }
 
 fn report_truncation(log: &Log, to: Offset) {
-    let (partition, end, high_watermark) =
-        (log.partition(), log.log_end_offset(), log.high_watermark());
+    let partition = log.partition();
+    let end = log.log_end_offset();
+    let high_watermark = log.high_watermark();
     if to < high_watermark {
         // Only an unclean election takes back what was committed.
         tracing::error!(%partition, %to, %end, %high_watermark, "the new leader lacks committed records; they are removed");

@@ -65,7 +65,8 @@ impl IsrLog {
                 summary.max_lag = summary.max_lag.max(lag);
                 continue;
             }
-            let (partition, replica) = (name(), id.0);
+            let partition = name();
+            let replica = id.0;
             let isr = after
                 .isr
                 .iter()
@@ -129,7 +130,8 @@ mod tests {
 
     #[test]
     fn each_period_has_a_bounded_number_of_lines() {
-        let (mut log, start) = (IsrLog::default(), Instant::now());
+        let mut log = IsrLog::default();
+        let start = Instant::now();
         let mut lines = |at| (0..1000).filter(|_| log.takes_line(start + at)).count();
         assert_eq!(
             [Duration::ZERO, PERIOD / 2, PERIOD].map(&mut lines),

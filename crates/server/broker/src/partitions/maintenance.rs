@@ -69,7 +69,8 @@ fn every(
     if period.is_zero() {
         return None;
     }
-    let (threads, storage) = (threads.clone(), storage.clone());
+    let threads = threads.clone();
+    let storage = storage.clone();
     Some(tasks::spawn(async move {
         let mut ticks = ticks(delay, period);
         loop {

@@ -70,7 +70,8 @@ mod tests {
             (1000, 1 << 20, u64::MAX, 0),
         ] {
             let mut pace = Pace::new("");
-            let (start, mut now) = (pace.paid_at, pace.paid_at);
+            let start = pace.paid_at;
+            let mut now = pace.paid_at;
             for _ in 0..steps {
                 pace.charge(bytes);
                 while let Some(pause) = pace.pause(rate, now) {

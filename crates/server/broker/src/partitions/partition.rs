@@ -745,7 +745,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_deletion_that_takes_long_holds_up_no_decision() {
         let server = TestServer::start(&[]).await;
-        let (mut admin, mut producer) = (server.connect(), server.connect());
+        let mut admin = server.connect();
+        let mut producer = server.connect();
         admin.create("t", 1);
         let partition = server.services().topics.partition("t", 0).unwrap();
         let held = partition.commits.lock();

@@ -23,7 +23,8 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, fetche
     loop {
         let max_bytes = pace.next_step(&node).await.max(MIN_STEP_BYTES);
         let interval = interval(&node);
-        let (storage, now_ms) = (storage.clone(), node.now_ms());
+        let storage = storage.clone();
+        let now_ms = node.now_ms();
         match tasks::blocking(&node.host.threads, move || {
             storage.scrub(max_bytes, interval, now_ms)
         })

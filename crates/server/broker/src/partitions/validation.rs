@@ -190,7 +190,8 @@ impl ProducedBatch {
             return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
         }
         // Both what is sent and what is stored must fit.
-        let (size, limit) = (batch.bytes().len(), self.topic.max_message_bytes.as_usize());
+        let size = batch.bytes().len();
+        let limit = self.topic.max_message_bytes.as_usize();
         if size > limit {
             Err(too_large(size, limit))
         } else {
@@ -222,7 +223,8 @@ impl ProducedBatch {
         }
         let records = RecordReader::new(batch.header(), batch.body_slice(), inflated_limit);
         for (index, record) in records.map_err(Rejected::from)?.enumerate() {
-            let (size, limit) = (record.map_err(Rejected::from)?.size, self.max_record_size);
+            let size = record.map_err(Rejected::from)?.size;
+            let limit = self.max_record_size;
             if size > limit {
                 let message = format!(
                     "record {index} has {size} bytes after decompression and the topic takes {limit} (max.decompressed.message.bytes)"

@@ -142,7 +142,8 @@ impl Broker {
         } else {
             Stage::FindingController
         });
-        let (cluster_id, credentials) = (&identity.cluster_id, &security.to_controllers);
+        let cluster_id = &identity.cluster_id;
+        let credentials = &security.to_controllers;
         let source = MetadataSource::open(
             &host,
             &config,
@@ -368,7 +369,8 @@ impl Broker {
         };
         let image = node.image();
         reconfigurer.apply(&image);
-        let (loading_node, loading) = (node.clone(), storage.clone());
+        let loading_node = node.clone();
+        let loading = storage.clone();
         let config = move |partition: &storage::TopicPartition| {
             let replicas = image
                 .topic_named(&partition.topic)

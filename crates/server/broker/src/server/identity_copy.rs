@@ -12,10 +12,8 @@ const COPY: &str = "mainstem-identity";
 /// Restores each `meta.properties` that is missing, cut, or changed in one bit.
 pub(super) fn restore(host: &Host, config: &ServerConfig) {
     for folder in folders(host, config) {
-        let (path, copy) = (
-            folder.join(META_PROPERTIES),
-            host.files.read(&folder.join(COPY)).unwrap_or_default(),
-        );
+        let path = folder.join(META_PROPERTIES);
+        let copy = host.files.read(&folder.join(COPY)).unwrap_or_default();
         let (text, again) = copy.split_at(copy.len() / 2);
         let Ok(found) = files::read_if_exists(&*host.files, &path).map(Option::unwrap_or_default)
         else {
@@ -51,7 +49,8 @@ pub(super) fn save(host: &Host, config: &ServerConfig) {
         let Ok(text) = host.files.read(&folder.join(META_PROPERTIES)) else {
             continue;
         };
-        let (path, copy) = (folder.join(COPY), text.repeat(2));
+        let path = folder.join(COPY);
+        let copy = text.repeat(2);
         if host.files.read(&path).ok().as_ref() != Some(&copy)
             && let Err(error) = files::replace_file(&*host.files, &path, &copy)
         {
@@ -85,10 +84,8 @@ mod tests {
             ("controller.quorum.voters", "9@127.0.0.1:1"),
             ("log.dirs", "/data"),
         ];
-        let (config, path) = (
-            ServerConfig::from_properties(settings).unwrap(),
-            Path::new("/data/meta.properties"),
-        );
+        let config = ServerConfig::from_properties(settings).unwrap();
+        let path = Path::new("/data/meta.properties");
         for (found, expected) in [
             (None, "node.id=1"),
             (Some(""), "node.id=1"),

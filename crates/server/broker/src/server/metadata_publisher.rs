@@ -781,7 +781,8 @@ impl MetadataPublisher {
     /// Counts what happened to a partition that was there before.
     fn count_change(&self, update: &PartitionUpdate) {
         let Some(before) = &update.before else { return };
-        let (counters, after) = (&self.node.metrics.metadata, &update.partition);
+        let counters = &self.node.metrics.metadata;
+        let after = &update.partition;
         if after.leader == Some(self.node.node_id) {
             if before
                 .isr

@@ -79,7 +79,8 @@ impl ClassicGroup {
         if !member.judge(turn, || Timer::Session(self.id.clone(), member_id.clone())) {
             return;
         }
-        let (group_id, expired) = (self.id.clone(), member_id.clone());
+        let group_id = self.id.clone();
+        let expired = member_id.clone();
         turn.notify(Notice::MemberExpired {
             group_id,
             member_id: expired,

@@ -28,7 +28,8 @@ impl ClassicGroup {
         self.initial = self.state == State::Empty;
         self.new_member_added = false;
         self.enter(turn, State::PreparingRebalance);
-        let (group_id, generation) = (self.id.clone(), self.generation);
+        let group_id = self.id.clone();
+        let generation = self.generation;
         turn.notify(Notice::RebalanceBegan {
             group_id,
             generation,

@@ -107,7 +107,8 @@ impl ClassicGroup {
                 self.record_heartbeat(turn, &member.member_id);
             }
         }
-        let (group_id, generation) = (self.id.clone(), self.generation);
+        let group_id = self.id.clone();
+        let generation = self.generation;
         turn.notify(Notice::Stabilized {
             group_id,
             generation,

@@ -251,7 +251,8 @@ fn updated_profile(member: Option<&Member>, request: &Heartbeat) -> Profile {
 }
 
 fn check_request(request: &Heartbeat, cluster: &Cluster) -> Result<(), Failure> {
-    let (epoch, is_joining) = (request.member_epoch, request.member_epoch == JOIN_EPOCH);
+    let epoch = request.member_epoch;
+    let is_joining = request.member_epoch == JOIN_EPOCH;
     let problems = [
         (
             request.group_id.as_str().is_empty(),

@@ -129,7 +129,8 @@ impl Progress {
     pub(super) fn restarted(&self, epoch: i32) -> Self {
         let from_start =
             |held: &HeldPartitions| held.keys().map(|partition| (*partition, 0)).collect_map();
-        let (assigned, revoking) = (from_start(&self.assigned), from_start(&self.revoking));
+        let assigned = from_start(&self.assigned);
+        let revoking = from_start(&self.revoking);
         Self {
             epoch,
             previous_epoch: epoch,

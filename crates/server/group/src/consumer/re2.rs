@@ -73,7 +73,9 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, Error> {
 }
 
 fn translate(pattern: &str) -> Result<String, Error> {
-    let (mut rest, mut out, mut depth) = (pattern, String::new(), 0_usize);
+    let mut rest = pattern;
+    let mut out = String::new();
+    let mut depth = 0_usize;
     while let Some(first) = rest.chars().next() {
         if let Some(quoted) = rest.strip_prefix(r"\Q") {
             let (literal, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));

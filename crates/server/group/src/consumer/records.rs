@@ -429,10 +429,8 @@ fn read_progress(value: &ProgressValue) -> Progress {
         }
         held
     };
-    let (assigned, revoking) = (
-        held(&value.assigned_partitions),
-        held(&value.partitions_pending_revocation),
-    );
+    let assigned = held(&value.assigned_partitions);
+    let revoking = held(&value.partitions_pending_revocation);
     let state = match value.state {
         _ if !revoking.is_empty() => MemberState::Unrevoked,
         0 => MemberState::Stable,

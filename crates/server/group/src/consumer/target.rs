@@ -71,10 +71,8 @@ impl ConsumerGroup {
 
     /// Whether the update calls for a new target.
     pub(super) fn needs_new_epoch(&self, turn: &Turn<'_>, update: Update<'_>) -> bool {
-        let (before, after) = (
-            update.sender.member().map(|member| &member.profile),
-            update.profile,
-        );
+        let before = update.sender.member().map(|member| &member.profile);
+        let after = update.profile;
         let changes_topics = || match before {
             Some(before) => before.subscription.topics != after.subscription.topics,
             None => !after.subscription.topics.is_empty(),
@@ -181,10 +179,8 @@ impl ConsumerGroup {
                 let topics = topics.filter_map(|name| turn.cluster.topic_named(name));
                 problem.add_class(topics.map(|topic| (topic.id, topic.partition_count)))
             });
-            let (instance_id, previous) = (
-                profile.instance_id.as_ref(),
-                self.target.members.get(stored_id),
-            );
+            let instance_id = profile.instance_id.as_ref();
+            let previous = self.target.members.get(stored_id);
             problem.add_member(Subscriber {
                 member_id,
                 instance_id,
@@ -200,7 +196,8 @@ impl ConsumerGroup {
                 .push(self.group_record(epoch, metadata_hash));
         }
         let assignor = self.assignor(turn.cluster, Some(update));
-        let (mut own, mut members) = (Assignment::new(), 0);
+        let mut own = Assignment::new();
+        let mut members = 0;
         for (subscriber, target) in problem.solve(assignor) {
             if subscriber.previous != Some(&target) {
                 turn.out

@@ -118,7 +118,8 @@ impl World {
 
     fn send(&mut self, operation: impl GroupOperation) -> Token {
         self.next_token += 1;
-        let (token, now) = (Token(self.next_token), self.now());
+        let token = Token(self.next_token);
+        let now = self.now();
         let outcome = self
             .driver
             .step(&mut self.log, now, token, operation.into_request());

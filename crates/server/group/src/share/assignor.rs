@@ -70,7 +70,8 @@ fn spread(
     }
     let sharing = among.len().div_ceil(holders.len());
     let slots = sharing * holders.len();
-    let (quota, mut above_quota) = (slots / among.len(), slots % among.len());
+    let quota = slots / among.len();
+    let mut above_quota = slots % among.len();
     let mut loads = BTreeSet::new();
     for &member in among {
         let previous = members[member]

@@ -90,7 +90,8 @@ struct Assignor<'a> {
 }
 
 fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> {
-    let (mut tasks, mut first_index) = (Vec::new(), BTreeMap::<&Text, usize>::new());
+    let mut tasks = Vec::new();
+    let mut first_index = BTreeMap::<&Text, usize>::new();
     for (index, (subtopology, range)) in layout.tasks.iter().enumerate() {
         first_index.insert(subtopology, tasks.len());
         tasks.extend((0..range.count).map(|partition| Task {
@@ -105,7 +106,8 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
         }));
     }
     for (member, participant) in members.iter().enumerate() {
-        let (target, assigned) = (participant.target, &participant.current.assigned);
+        let target = participant.target;
+        let assigned = &participant.current.assigned;
         let reported = participant
             .progress
             .and_then(|progress| progress.offsets.as_ref());
@@ -155,7 +157,8 @@ impl Assignor<'_> {
     /// give up their last tasks keep a mix of subtopologies, and so do the members that get these tasks.
     fn claims_by<R: Ord>(&self, rank: impl Fn(usize, &Claim) -> R) -> Vec<(usize, Claim)> {
         let subtopologies = self.tasks.last().map_or(1, |task| task.subtopology + 1);
-        let (mut claims, mut counts) = (Vec::new(), BTreeMap::new());
+        let mut claims = Vec::new();
+        let mut counts = BTreeMap::new();
         for (index, task) in self.tasks.iter().enumerate() {
             for claim in &task.claims {
                 let nth: &mut usize = counts

@@ -599,7 +599,8 @@ impl Round<'_> {
 
     fn add_statuses(&mut self, standbys: &Standbys) {
         if self.is_stale(&self.sender.metadata) {
-            let (own, group) = (self.sender.metadata.topology_epoch, self.topology.epoch());
+            let own = self.sender.metadata.topology_epoch;
+            let group = self.topology.epoch();
             let detail = format!(
                 "The member's topology epoch {own} is behind the group's topology epoch {group}."
             );

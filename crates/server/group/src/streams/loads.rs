@@ -54,7 +54,8 @@ impl<'a> Loads<'a> {
             member_loads: vec![0; members.len()],
             ..Self::default()
         };
-        let (mut processes, mut zones) = (BTreeMap::new(), BTreeMap::new());
+        let mut processes = BTreeMap::new();
+        let mut zones = BTreeMap::new();
         for (member, participant) in members.iter().enumerate() {
             let metadata = participant.metadata;
             let process = *processes.entry(&metadata.process_id).or_insert_with(|| {
@@ -114,7 +115,8 @@ impl<'a> Loads<'a> {
     }
 
     pub(super) fn add_task(&mut self, member: usize) {
-        let (index, load) = (self.process_of(member), self.of(member));
+        let index = self.process_of(member);
+        let load = self.of(member);
         let before = self.rank(index);
         let process = &mut self.processes[index];
         process.members.remove(&(load, member));

@@ -135,7 +135,8 @@ impl Assignment {
 
     /// Splits the assigned tasks into those that stay and those to revoke.
     fn keep(&self, goal: &Tasks) -> Self {
-        let (mut assigned, mut revoking) = (Tasks::new(), Tasks::new());
+        let mut assigned = Tasks::new();
+        let mut revoking = Tasks::new();
         for (task, &held) in &self.assigned {
             let wanted = goal.get(task).copied();
             if wanted.is_none() || (held == Role::Active && wanted != Some(Role::Active)) {

@@ -100,8 +100,8 @@ impl Topology {
         let subtopologies: BTreeMap<Text, Subtopology> = parts
             .map(|part| (part.subtopology_id.detached(), Subtopology::new(part)))
             .collect_map();
-        let (mut readers, mut required_topics) =
-            (BTreeMap::<Text, Vec<Text>>::new(), BTreeSet::new());
+        let mut readers = BTreeMap::<Text, Vec<Text>>::new();
+        let mut required_topics = BTreeSet::new();
         for (id, subtopology) in &subtopologies {
             for topic in subtopology.inputs() {
                 readers.entry(topic.clone()).or_default().push(id.clone());
@@ -218,10 +218,8 @@ fn check(record: &StreamsGroupTopologyValue) -> Result<(), String> {
             record.epoch
         ));
     }
-    let (parts, entries) = (
-        record.subtopologies.len(),
-        record.subtopologies.iter().map(entries).sum::<usize>(),
-    );
+    let parts = record.subtopologies.len();
+    let entries = record.subtopologies.iter().map(entries).sum::<usize>();
     if parts > MAX_SUBTOPOLOGIES || entries > MAX_ENTRIES {
         return Err(format!(
             "it has {parts} subtopologies with {entries} topics and topic settings, and the maximum is \

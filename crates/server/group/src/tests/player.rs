@@ -717,8 +717,8 @@ fn show_reply(reply: &Reply) -> String {
                     .as_ref()
                     .map(|id| format!("@{id}"))
                     .unwrap_or_default();
-                let (metadata, assignment) =
-                    (show_bytes(&member.metadata), show_bytes(&member.assignment));
+                let metadata = show_bytes(&member.metadata);
+                let assignment = show_bytes(&member.assignment);
                 format!("{}{instance_id}({metadata},{assignment})", member.member_id)
             });
             let text = format!(

@@ -191,7 +191,8 @@ impl Run {
                 member,
                 generation: g,
             } => {
-                let (member_id, generation) = (self.id(*member), self.generation(*g));
+                let member_id = self.id(*member);
+                let generation = self.generation(*g);
                 let heartbeat = Heartbeat {
                     group_id: group_id(),
                     member_id,

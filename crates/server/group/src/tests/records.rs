@@ -54,7 +54,8 @@ fn check(record: &CoordinatorRecord, key: &Bytes, value: Option<&Bytes>, parsed:
 
 #[test]
 fn offsets_are_written_as_kafka_writes_them() {
-    let (group_id, topic) = (GroupId::from("g"), "t".into());
+    let group_id = GroupId::from("g");
+    let topic = "t".into();
     let key = bytes(&[b"\0\x01\0\x01g\0\x01t\0\0\0\x02"]);
     let parsed = |value| ParsedRecord::Offset {
         group_id: "g".into(),

@@ -58,7 +58,8 @@ pub fn register_broker(
     session_is_valid: bool,
 ) -> Result<Decision<RegisteredBroker>, Error> {
     if &*request.cluster_id != cluster_id {
-        let (sent, expected) = (request.cluster_id.to_string(), cluster_id.to_owned());
+        let sent = request.cluster_id.to_string();
+        let expected = cluster_id.to_owned();
         return Err(Error::InconsistentClusterId { sent, expected });
     }
     let existing = image.broker(request.id);

@@ -220,10 +220,8 @@ fn check_min_in_sync_replicas(
     if !is_broker || !image.elr_enabled() {
         return Ok(());
     }
-    let (before, after) = (
-        current.get(MIN_IN_SYNC_REPLICAS),
-        next.get(MIN_IN_SYNC_REPLICAS),
-    );
+    let before = current.get(MIN_IN_SYNC_REPLICAS);
+    let after = next.get(MIN_IN_SYNC_REPLICAS);
     let reason = match (before, after) {
         (before, after) if before == after => return Ok(()),
         (Some(_), None) if resource.name.is_empty() => "cannot be removed from the cluster",

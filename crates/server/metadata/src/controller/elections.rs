@@ -142,7 +142,8 @@ mod tests {
     fn elections_are_due_in_intervals_while_the_controller_leads() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let (preferred, unclean) = (Duration::from_millis(100), Duration::from_millis(150));
+        let preferred = Duration::from_millis(100);
+        let unclean = Duration::from_millis(150);
         let mut timer = ElectionTimer::new(ElectionIntervals {
             preferred: Some(preferred),
             unclean,

@@ -57,7 +57,8 @@ fn describe(topic: &Topic, index: i32, partition: &Partition, wrong: &str) -> Op
 }
 
 fn wrong_step(update: &PartitionUpdate) -> Option<&'static str> {
-    let (before, after) = (update.before.as_ref()?, &update.partition);
+    let before = update.before.as_ref()?;
+    let after = &update.partition;
     if after.partition_epoch <= before.partition_epoch {
         return Some("a change without a new partition epoch");
     }

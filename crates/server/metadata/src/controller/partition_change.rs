@@ -98,14 +98,12 @@ impl PartitionChange<'_> {
 
     /// Records which replicas there are, and in which directories.
     fn assign(&self, record: &mut PartitionChangeRecord) {
-        let (
-            partition,
-            Assignment {
-                replicas,
-                adding,
-                removing,
-            },
-        ) = (self.partition, &self.assignment);
+        let partition = self.partition;
+        let Assignment {
+            replicas,
+            adding,
+            removing,
+        } = &self.assignment;
         let unless_same = |new: &[NodeId], old: &[NodeId]| (new != old).then(|| ids(new));
         record.replicas = unless_same(replicas, &partition.replicas);
         record.adding_replicas = unless_same(adding, &partition.adding_replicas);

@@ -210,7 +210,8 @@ impl Assignment {
                 .filter(|id| !removing.contains(id))
                 .collect()
         };
-        let (replicas, isr) = (without_removed(replicas), without_removed(isr));
+        let replicas = without_removed(replicas);
+        let isr = without_removed(isr);
         let needed = if adding.len() < removing.len() {
             &replicas
         } else {

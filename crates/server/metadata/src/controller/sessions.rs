@@ -339,7 +339,8 @@ mod tests {
         let start = Instant::now();
         let ms = |ms| start + Duration::from_millis(ms);
         let mut sessions = Sessions::new(Duration::from_millis(100));
-        let (one, two) = (NodeId(1), NodeId(2));
+        let one = NodeId(1);
+        let two = NodeId(2);
         sessions.renew(one, BrokerEpoch(5), ms(0));
         sessions.renew(two, BrokerEpoch(6), ms(0));
         assert!(sessions.is_valid(one, BrokerEpoch(5), ms(99)));
@@ -408,7 +409,8 @@ mod tests {
 
     /// A session of 9 s begins at 0 ms. Returns when it ends.
     fn end_ms(heartbeats_ms: &[u64], closed_ms: Option<u64>) -> u128 {
-        let (start, image) = (Instant::now(), cluster(&[1]));
+        let start = Instant::now();
+        let image = cluster(&[1]);
         let at = |ms| start + Duration::from_millis(ms);
         let mut sessions = Sessions::new(Duration::from_secs(9));
         sessions.restart(&image, start);

@@ -248,10 +248,8 @@ impl Position {
 
     fn take(&mut self, partition: PartitionData) -> Result<Next, Error> {
         if partition.snapshot_id.end_offset >= 0 {
-            let (end_offset, epoch) = (
-                partition.snapshot_id.end_offset,
-                partition.snapshot_id.epoch,
-            );
+            let end_offset = partition.snapshot_id.end_offset;
+            let epoch = partition.snapshot_id.epoch;
             return Ok(Next::ReadSnapshot(SnapshotId {
                 end_offset: Offset(end_offset),
                 epoch: LeaderEpoch(epoch),
@@ -288,7 +286,8 @@ impl Position {
         (id, epoch): (i32, i32),
         mut endpoints: BTreeMap<NodeId, Address>,
     ) -> bool {
-        let (id, epoch) = (NodeId(id), LeaderEpoch(epoch));
+        let id = NodeId(id);
+        let epoch = LeaderEpoch(epoch);
         if epoch < self.leader_epoch {
             self.forget_leader_at(asked);
             return false;

@@ -210,10 +210,8 @@ impl Run {
             }
         }
         let contents = contents.freeze();
-        let (fs, dir) = (
-            self.checkpoints.host.files.clone(),
-            self.checkpoints.dir.clone(),
-        );
+        let fs = self.checkpoints.host.files.clone();
+        let dir = self.checkpoints.dir.clone();
         let read = blocking(&self.checkpoints.host.threads, move || {
             let snapshot = snapshot::decode_observed(contents.clone(), id)?;
             checkpoints::save(&*fs, &dir, &snapshot, &contents)?;
@@ -371,7 +369,8 @@ impl Checkpoints {
         if !is_new {
             return;
         }
-        let (fs, dir) = (self.host.files.clone(), self.dir.clone());
+        let fs = self.host.files.clone();
+        let dir = self.dir.clone();
         self.writing = Some(self.host.threads.blocking(move || {
             let written = snapshot::encode_observed(&snapshot)
                 .and_then(|contents| checkpoints::save(&*fs, &dir, &snapshot, &contents));

@@ -122,7 +122,8 @@ fn diverging(epoch: i32, end_offset: i64) -> PartitionData {
 #[test]
 fn only_committed_records_enter_the_image() {
     let mut position = Position::new(reader(), None);
-    let (first, second) = (address(1), address(2));
+    let first = address(1);
+    let second = address(2);
     let asks = |position: &Position| {
         let partition = position.fetch(0).topics[0].partitions[0].clone();
         (

@@ -99,7 +99,8 @@ impl ControllerNetwork for Line {
         _: MessagePurpose,
         message: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let (from, members) = (self.from, self.members.clone());
+        let from = self.from;
+        let members = self.members.clone();
         let port = endpoints.first().map(|endpoint| endpoint.port);
         Box::pin(async move {
             travel(&members, [from.0, to], message.len()).await;
@@ -121,7 +122,8 @@ impl ControllerNetwork for Line {
     }
 
     fn closed(&self, to: NodeId, endpoints: &[VoterEndpoint]) -> BoxFuture<'static, ()> {
-        let (from, members) = (self.from, self.members.clone());
+        let from = self.from;
+        let members = self.members.clone();
         let port = endpoints.first().map(|endpoint| endpoint.port);
         Box::pin(async move {
             while members.lock().reach(from, to, port).is_ok() {
@@ -243,7 +245,8 @@ impl Cluster {
     }
 
     pub(super) async fn open_as(&self, voter: VoterKey, joins: bool, endpoint: VoterEndpoint) {
-        let (id, directory_id) = (voter.id.0, voter.directory);
+        let id = voter.id.0;
+        let directory_id = voter.directory;
         let start = {
             let mut members = self.members.lock();
             members.starts += 1;
@@ -324,7 +327,8 @@ impl Cluster {
     pub(super) async fn commit(&self, ids: &[i32], records: Vec<Record>) -> Offset {
         loop {
             let leader = self.member(self.leader(ids).await);
-            let (records, expected) = (records.clone(), leader.image());
+            let records = records.clone();
+            let expected = leader.image();
             let decided = leader.decide(move |image| {
                 let is_new = image.topic_count() == expected.topic_count();
                 Ok(Decision {
@@ -568,7 +572,8 @@ async fn a_voter_that_lost_its_disk_gets_the_log_again() {
     cluster.agree(&all, offset).await;
     let lead = cluster.leader(&all).await;
     let others: Vec<i32> = all.into_iter().filter(|id| *id != lead).collect();
-    let (behind, lost) = (others[0], others[1]);
+    let behind = others[0];
+    let lost = others[1];
     cluster.cut_off(&[behind]);
     cluster.commit(&[lead, lost], vec![topic(2)]).await;
 
@@ -622,7 +627,9 @@ async fn what_is_committed_can_be_read_from_the_leader() {
         let position = LogPosition { offset, last_epoch };
         quorum.read_log(position, 1, wait).await.unwrap()
     };
-    let (mut offset, mut last_epoch, mut topics) = (Offset::ZERO, LeaderEpoch(0), 0);
+    let mut offset = Offset::ZERO;
+    let mut last_epoch = LeaderEpoch(0);
+    let mut topics = 0;
     while offset < quorum.image().next_offset() {
         let LogRead {
             high_watermark,

@@ -26,7 +26,8 @@ impl Recorder {
         disk: &MemoryFileSystem,
         leave: fn(&MemoryFileSystem, u64) -> MemoryFileSystem,
     ) {
-        let (recorder, watched) = (self.clone(), disk.clone());
+        let recorder = self.clone();
+        let watched = disk.clone();
         disk.interrupt(0, move || {
             let mut moments = recorder.moments.lock();
             let left = leave(&watched, moments.len() as u64);
@@ -71,7 +72,8 @@ async fn check(disk: &MemoryFileSystem, answered: u128, what: &str) -> Quorum {
 
 /// Creates topics and takes snapshots, and returns the disk as it may be found after a crash before any operation.
 async fn live(leave: fn(&MemoryFileSystem, u64) -> MemoryFileSystem) -> Vec<Moment> {
-    let (disk, recorder) = (MemoryFileSystem::new(), Recorder::default());
+    let disk = MemoryFileSystem::new();
+    let recorder = Recorder::default();
     disk.create_folder(Path::new(DISK)).unwrap();
     recorder.record(&disk, leave);
     for from in [0, 6] {
@@ -260,7 +262,8 @@ async fn survive(seed: u64, size: i32) {
     let all: Vec<i32> = (1..=size).collect();
     let invariants = Arc::new(Mutex::new(Invariants::default()));
     let watch = {
-        let (members, invariants) = (cluster.members.clone(), invariants.clone());
+        let members = cluster.members.clone();
+        let invariants = invariants.clone();
         tokio::spawn(async move {
             loop {
                 let running = members.lock().running.clone();
@@ -271,14 +274,16 @@ async fn survive(seed: u64, size: i32) {
             }
         })
     };
-    let (mut next, mut answered) = (0, Vec::new());
+    let mut next = 0;
+    let mut answered = Vec::new();
     for _ in 0..60 {
         let id = *all.choose(&mut random).unwrap();
         let running = cluster.members.lock().running.get(&NodeId(id)).cloned();
         match (random.random_range(0..16), running) {
             (0, Some(Member { start, .. })) => {
                 // In the middle of what it does next.
-                let (members, crash) = (cluster.members.clone(), random.random());
+                let members = cluster.members.clone();
+                let crash = random.random();
                 let lose_power = move || {
                     let mut members = members.lock();
                     if members

@@ -56,7 +56,8 @@ async fn nothing_is_forgotten_in_silence() {
     }
     folders.push((copy(dir.path()), contents(&quorum.image())));
     quorum.shutdown().await;
-    let (mut whole, mut refused) = (0, 0);
+    let mut whole = 0;
+    let mut refused = 0;
     for seed in 0..240 {
         let (folder_before, expected) = &folders[seed as usize % folders.len()];
         let copy = copy(folder_before.path());

@@ -38,7 +38,8 @@ async fn a_killed_leader_is_replaced_at_once() {
                 .commit(&without(&all, &[left[0]]), vec![topic(2)])
                 .await;
         }
-        let (killed, epoch) = (Instant::now(), cluster.member(leader).image().epoch());
+        let killed = Instant::now();
+        let epoch = cluster.member(leader).image().epoch();
         cluster.members.lock().lose_power(NodeId(leader), 0);
         cluster.members.lock().frozen.clear();
         let offset = cluster.commit(&left, vec![topic(3)]).await;
@@ -141,7 +142,8 @@ async fn without_a_majority_nobody_leads() {
         let (cluster, all) = start_cluster(3, MILLISECOND).await;
         let leader = cluster.leader(&all).await;
         let last = if leader_stays { leader } else { leader % 3 + 1 };
-        let (member, gone) = (cluster.member(last), without(&all, &[last]));
+        let member = cluster.member(last);
+        let gone = without(&all, &[last]);
         match is_silent {
             true => cluster
                 .members

@@ -83,10 +83,8 @@ async fn what_is_damaged_of_kafkas_is_not_taken_for_less() {
     let whole = snapshot::encode_kafkas(0, None, &records).unwrap();
     let mut flipped = whole.to_vec();
     flipped[whole.len() / 2] ^= 1;
-    let (log, checkpoint) = (
-        "00000000000000000000.log",
-        "00000000000000000006-0000000001.checkpoint",
-    );
+    let log = "00000000000000000000.log";
+    let checkpoint = "00000000000000000006-0000000001.checkpoint";
     type Case<'a> = (&'a str, &'a [u8], bool, Result<&'a [&'a str], &'a str>);
     let from_log: &[&str] = &["topic-1", "topic-2", "topic-3"];
     let cases: [Case<'_>; 7] = [
@@ -242,7 +240,8 @@ async fn a_log_that_kafka_went_on_with_is_taken_over() {
         let quorum = start(dir.path()).await;
         commit(&quorum, vec![topic(2 * round)]).await;
         expected.extend([2 * round, 2 * round + 1].map(|number| format!("topic-{number}")));
-        let (next_offset, epoch) = (quorum.image().next_offset(), quorum.image().epoch());
+        let next_offset = quorum.image().next_offset();
+        let epoch = quorum.image().epoch();
         quorum.shutdown().await;
         drop(quorum);
         let log = files(dir.path(), ".log").pop().unwrap();

@@ -221,7 +221,8 @@ async fn another_controllers_snapshot_takes_the_place_of_the_log() {
 
 #[tokio::test]
 async fn an_append_to_several_segments_survives_a_crash() {
-    let (disk, dir) = (MemoryFileSystem::new(), Path::new(DISK));
+    let disk = MemoryFileSystem::new();
+    let dir = Path::new(DISK);
     disk.create_folder(dir).unwrap();
     let mut log = open_log_on(&machine(&disk), dir, None, 400).unwrap();
     let mut model = Model {

@@ -30,10 +30,8 @@ fn inflict(disk: &MemoryFileSystem, (name, harm): (&str, Harm)) {
         .into_iter()
         .rfind(|(path, content)| is_meant(path) && !content.is_empty())
         .unwrap();
-    let (file, at) = (
-        disk.open(&path, Access::Existing).unwrap(),
-        if name == "quorum-state" { 1 } else { 70 },
-    );
+    let file = disk.open(&path, Access::Existing).unwrap();
+    let at = if name == "quorum-state" { 1 } else { 70 };
     match harm {
         Harm::Removed => disk.remove_file(&path),
         Harm::Emptied => file.set_len(0),

@@ -102,7 +102,8 @@ async fn an_append_waits_for_room() {
         let mut log = open_log_on(&host, dir, None, 1 << 20).unwrap();
         log.blocking_append([entry(0)]).await.unwrap();
         let read = || disk.read(&dir.join("00000000000000000000.log")).unwrap();
-        let (whole, writes) = (read(), disk.writes());
+        let whole = read();
+        let writes = disk.writes();
         disk.limit_space(Some(disk.used_bytes() + 10));
         let mut more = log.clone();
         let waiting = tokio::spawn(async move { more.blocking_append([entry(1)]).await });

@@ -182,7 +182,8 @@ async fn snapshots_are_taken_when_enough_was_logged() {
 fn unclean_elections_outlive_the_snapshots_of_voters_and_brokers() {
     let mut image = MetadataImage::default();
     for epoch in 1..=6 {
-        let (leader_epoch, timestamp_ms) = (LeaderEpoch(epoch), (epoch % 4).into());
+        let leader_epoch = LeaderEpoch(epoch);
+        let timestamp_ms = (epoch % 4).into();
         let election = metadata::UncleanElection {
             leader_epoch,
             timestamp_ms,

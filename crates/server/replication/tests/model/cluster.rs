@@ -172,7 +172,8 @@ impl Cluster {
             .random
             .between(broker.log.start(), broker.log.high_watermark());
         broker.log.forget_high_watermark(checkpoint);
-        let (id, end) = (broker.id, broker.log.end());
+        let id = broker.id;
+        let end = broker.log.end();
         self.note(|| {
             format!("broker {id} crashes, power cut {loses_power}, and has {end} records")
         });
@@ -284,7 +285,8 @@ impl Cluster {
 
     fn produce(&mut self, at: usize) {
         self.values += 1;
-        let (value, wait_for_all) = (self.values, self.random.percent(70));
+        let value = self.values;
+        let wait_for_all = self.random.percent(70);
         if let Some(progress) = self.brokers[at].produce(value, wait_for_all) {
             let id = self.brokers[at].id;
             self.note(|| format!("broker {id} appends {value}"));
@@ -368,7 +370,8 @@ impl Cluster {
     }
 
     fn propose(&mut self, at: usize, change: IsrChange) {
-        let (from, start) = (self.brokers[at].me(), self.brokers[at].start);
+        let from = self.brokers[at].me();
+        let start = self.brokers[at].start;
         let Some(role) = self.brokers[at].leader_mut() else {
             return;
         };
@@ -562,7 +565,8 @@ impl Cluster {
             } else {
                 broker.log.high_watermark()
             };
-            let (id, agrees) = (broker.id, broker.log.agrees(&self.committed, end));
+            let id = broker.id;
+            let agrees = broker.log.agrees(&self.committed, end);
             assert!(
                 agrees,
                 "broker {id} lacks committed records before {end} (complete: {is_complete}): {partition}"

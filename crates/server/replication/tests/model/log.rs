@@ -107,7 +107,8 @@ impl ReplicaLog {
 
     /// Whether the log agrees with `committed`, which begins at offset 0, up to `end`.
     pub(crate) fn agrees(&self, committed: &[Record], end: Offset) -> bool {
-        let (from, to) = (self.start.0 as usize, end.0 as usize);
+        let from = self.start.0 as usize;
+        let to = end.0 as usize;
         from >= to
             || committed
                 .get(from..to)

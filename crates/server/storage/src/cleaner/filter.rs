@@ -135,7 +135,8 @@ impl BatchFilter {
         keeps_tombstones: bool,
         staying: &mut Bits,
     ) -> Result<RetainedRecords, records::Error> {
-        let (mut kept, mut without_key) = (RetainedRecords::default(), 0);
+        let mut kept = RetainedRecords::default();
+        let mut without_key = 0;
         let mut choose = |record: KeyedRecord, key| {
             let stays = rules.keeps(header, &record, key, keeps_tombstones);
             staying.push(stays);

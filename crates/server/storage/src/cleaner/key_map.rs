@@ -200,7 +200,8 @@ mod tests {
         for (memory, load_factor) in [(1 << 20, 0.9), (1 << 12, 0.99), (1 << 12, 0.5), (320, 0.9)] {
             let mut map = map(memory, load_factor, u64::MAX);
             let mut expected = HashMap::new();
-            let (mut key, mut refused) = (1u64, 0);
+            let mut key = 1u64;
+            let mut refused = 0;
             for offset in 1000..6000 {
                 key = key
                     .wrapping_mul(6_364_136_223_846_793_005)

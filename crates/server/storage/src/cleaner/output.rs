@@ -89,7 +89,8 @@ impl<'a> Output<'a> {
         let path = self.path(suffix::LOG);
         let copy = || {
             let file = self.files.directory.fs.open(&path, Access::Fresh)?;
-            let (mut at, end) = (0, u64::from(self.segment.size));
+            let mut at = 0;
+            let end = u64::from(self.segment.size);
             let mut chunk = Vec::new();
             while at < end {
                 chunk.clear();

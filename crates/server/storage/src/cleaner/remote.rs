@@ -68,7 +68,8 @@ impl RemoteRound {
         self.mapped_transactions.add(aborted);
         for batch in Batches::new(batches) {
             let batch = batch?;
-            let (header, body) = (batch.header(), batch.body_slice());
+            let header = batch.header();
+            let body = batch.body_slice();
             if kind_of(header, body, &mut self.mapped_transactions) == Kind::Data
                 && self.dirty.contains(&header.last_offset())
                 && let Some(full_at) =

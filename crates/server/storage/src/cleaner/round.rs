@@ -145,7 +145,8 @@ impl Round<'_> {
             is_damaged: self.log.files().damaged.any_in(segment.base),
         };
         let mut parts: Vec<_> = segments.iter().map(part).collect();
-        let (mut at, mut past) = (0, EarlierSegments::default());
+        let mut at = 0;
+        let mut past = EarlierSegments::default();
         while at < segments.len() {
             let group = &segments[at..at + choice::group(&parts[at..], &limits)];
             let mut after = past.clone();
@@ -189,7 +190,8 @@ impl Round<'_> {
         past: &mut EarlierSegments,
     ) -> Result<Option<usize>, Error> {
         let files = self.log.files();
-        let (first, last) = (&group[0], &group[group.len() - 1]);
+        let first = &group[0];
+        let last = &group[group.len() - 1];
         let mut output = Output::new(files, first.base, self.open(first)?, limits.index_interval);
         let reported = self.report;
         let written = self.write_group(&mut output, group, rules, past);

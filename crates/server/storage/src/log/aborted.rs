@@ -88,8 +88,8 @@ impl Log {
                 .read_at(&mut bytes, range.len(), range.start as u64)
                 .map_err(|error| self.files.failed(base, FileKind::TxnIndex, &error))?;
             if !digest.matches(range.start, &bytes) {
-                let (path, position) =
-                    (self.files.path(base, suffix::TXN_INDEX), range.start as u64);
+                let path = self.files.path(base, suffix::TXN_INDEX);
+                let position = range.start as u64;
                 return Err(Error::Corrupt {
                     path,
                     position,
@@ -246,7 +246,8 @@ impl Log {
         let mut aborted = Vec::new();
         for segment in segments.iter().chain([wanted]) {
             aborted.clear();
-            let (base, end) = (segment.base(), self.end_of(segment));
+            let base = segment.base();
+            let end = self.end_of(segment);
             let file = self.files.open_to_read(base, FileKind::Log)?;
             let mut batches = HeaderScan::verifying(&*file, 0, segment.size()).up_to(end);
             while let Some((position, header)) = batches.next(&self.files, base)? {
@@ -282,7 +283,8 @@ impl Log {
         let from = from.max(last.map_or(segment.base(), |last| last.last_offset.next()));
         let (later, known_at) = self.latest_snapshot(&writer.snapshots, end)?;
         let open = producers.active().into_iter().filter_map(|producer| {
-            let (id, first) = (producer.producer_id, producer.current_transaction_start?);
+            let id = producer.producer_id;
+            let first = producer.current_transaction_start?;
             let stays_open = known_at == end && later.ongoing_transaction(id) == Some(first);
             (first < from && !stays_open).then_some((id, first))
         });
@@ -303,10 +305,8 @@ impl Log {
         trust: Trust,
     ) -> Result<(), Error> {
         let bytes: Vec<u8> = entries.iter().flat_map(txn_index::encode).collect();
-        let (files, path) = (
-            &*self.directory().fs,
-            self.files.path(base, suffix::TXN_INDEX),
-        );
+        let files = &*self.directory().fs;
+        let path = self.files.path(base, suffix::TXN_INDEX);
         let written = match bytes.is_empty() {
             true => fs::remove_if_exists(files, &path),
             false => fs::replace_file(files, &path, &bytes),

@@ -192,7 +192,8 @@ impl Log {
             .map_err(|error| Error::InvalidBatch(Arc::new(error)))?;
         let mut header = *batch.header();
         if header.size_in_bytes() as u64 > config.segment_bytes.0 {
-            let (size, segment_bytes) = (header.size_in_bytes(), config.segment_bytes.0);
+            let size = header.size_in_bytes();
+            let segment_bytes = config.segment_bytes.0;
             return Err(Error::BatchTooLarge {
                 size,
                 segment_bytes,
@@ -294,7 +295,8 @@ impl Log {
             let marker = read_marker(&header, || batch.body())?;
             let size = header.size_in_bytes();
             let bytes = batch.into_bytes();
-            let (base, last) = (header.base_offset, header.last_offset());
+            let base = header.base_offset;
+            let last = header.last_offset();
             let cached = CachedBatch {
                 base,
                 last,
@@ -384,10 +386,8 @@ impl Log {
                 return Err(error);
             }
         };
-        let (bytes, messages) = (
-            group.bytes as u64,
-            group.end(Offset::ZERO) - group.staged[0].header.base_offset,
-        );
+        let bytes = group.bytes as u64;
+        let messages = group.end(Offset::ZERO) - group.staged[0].header.base_offset;
         self.publish(config, group, &aborted);
         self.note_unflushed(writer, config, bytes, messages, now_ms);
         Ok(())
@@ -557,7 +557,8 @@ fn settle(
 /// The batch as it is written and kept: in one exact piece if small, else a new header and the body where it lies.
 fn keep(header: &BatchHeader, batch: &RecordBatch, retained_bytes: usize) -> CachedBatch {
     let size = batch.bytes().len();
-    let (base, last) = (header.base_offset, header.last_offset());
+    let base = header.base_offset;
+    let last = header.last_offset();
     if size < COPY_BELOW || retained_bytes > size.saturating_mul(PINNED_FACTOR) {
         let mut copy = BytesMut::with_capacity(size);
         copy.extend_from_slice(&header.to_bytes());

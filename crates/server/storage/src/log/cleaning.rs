@@ -64,7 +64,8 @@ impl Log {
             let first_dirty =
                 first_dirty(checkpoint, self.log_start_offset(), self.log_end_offset());
             let last_stable_offset = self.last_stable_offset();
-            let (mut clean_bytes, mut dirty) = (0, Vec::new());
+            let mut clean_bytes = 0;
+            let mut dirty = Vec::new();
             // A log that moves has nothing to clean.
             let before = if self.is_moving.load(Acquire) {
                 Offset::ZERO
@@ -186,7 +187,8 @@ impl Log {
 
     /// To be called with the writer's lock and a [`Replacement`].
     pub(super) fn replace(&self, old: &[Arc<Closed>], new: Closed) -> Result<(), Error> {
-        let (base, end) = (new.base, new.end);
+        let base = new.base;
+        let end = new.end;
         {
             let mut view = self.view.write();
             for segment in old {

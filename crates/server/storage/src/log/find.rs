@@ -277,7 +277,8 @@ impl Log {
         records: &FileRecords,
         buffer: &mut [u8],
     ) -> Result<usize, Error> {
-        let (base, position) = (records.segment, records.position);
+        let base = records.segment;
+        let position = records.position;
         if crate::fs::may_wait() {
             self.checked.forget(&records.file);
             let ahead = records.len().min(READ_AHEAD) as u64;
@@ -298,7 +299,8 @@ impl Log {
         if self.truncations() == records.truncations {
             return Ok(());
         }
-        let (start, end) = (self.log_start_offset(), self.log_end_offset());
+        let start = self.log_start_offset();
+        let end = self.log_end_offset();
         Err(Error::OffsetOutOfRange {
             requested: records.base_offset,
             start,

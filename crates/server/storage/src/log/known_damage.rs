@@ -93,7 +93,8 @@ impl Log {
                 return Ok(());
             }
         }
-        let (mut gaps, mut text) = (Vec::new(), String::new());
+        let mut gaps = Vec::new();
+        let mut text = String::new();
         for (base, position) in self.files.damaged.all() {
             let Some(gap) = self.gap_at(base, position)? else {
                 continue;
@@ -122,10 +123,8 @@ impl Log {
         if self.check_usable().is_err() {
             return;
         }
-        let (fs, path) = (
-            &*self.directory().fs,
-            self.files.named(names::DAMAGED_BATCHES),
-        );
+        let fs = &*self.directory().fs;
+        let path = self.files.named(names::DAMAGED_BATCHES);
         let written = match text.is_empty() {
             true => fs::remove_if_exists(fs, &path),
             false => fs::write_unsynced(fs, &path, text.as_bytes()),
@@ -162,10 +161,8 @@ impl Log {
                     _ => break start,
                 }
             };
-            let (file, end) = (
-                self.files.open_to_read(base, FileKind::Log)?,
-                self.end_of(&segment),
-            );
+            let file = self.files.open_to_read(base, FileKind::Log)?;
+            let end = self.end_of(&segment);
             let mut batches = HeaderScan::new(&*file, start, segment.size())
                 .up_to(end)
                 .checking_crc();

@@ -174,10 +174,8 @@ fn read_epochs(
 
 /// Reports the log's line in the checkpoint of the log start offsets.
 pub(super) fn report_log_start(files: &Files, open: &OpenLog, what: &str) {
-    let (path, partition) = (
-        files.directory.path.join(names::LOG_START_OFFSETS),
-        &open.partition,
-    );
+    let path = files.directory.path.join(names::LOG_START_OFFSETS);
+    let partition = &open.partition;
     let text = files.directory.fs.read(&path).unwrap_or_default();
     let line = format!("{} {} ", partition.topic, partition.partition);
     let position = String::from_utf8_lossy(&text).find(&line).unwrap_or(0);

@@ -60,7 +60,8 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             .map_err(|error| directory.fatal(&folder, &error))?;
         entries = list()?;
     }
-    let (mut segments, mut others) = (BTreeMap::new(), Vec::new());
+    let mut segments = BTreeMap::new();
+    let mut others = Vec::new();
     let mut snapshots = BTreeSet::new();
     for entry in entries.iter().filter(|entry| !entry.is_folder) {
         let Some((offset, kind)) = names::parse_file_name(&entry.name) else {
@@ -86,7 +87,8 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             _ => {}
         }
     }
-    let (mut orphans, mut txn_indexes) = (BTreeSet::new(), BTreeSet::new());
+    let mut orphans = BTreeSet::new();
+    let mut txn_indexes = BTreeSet::new();
     for (offset, kind, listed) in others {
         if kind == suffix::TXN_INDEX {
             txn_indexes.insert(Offset(offset));
@@ -98,10 +100,8 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             (None, _) => drop(orphans.insert(Offset(offset))),
         }
     }
-    let (segments, orphans) = (
-        segments.into_values().collect(),
-        orphans.into_iter().collect(),
-    );
+    let segments = segments.into_values().collect();
+    let orphans = orphans.into_iter().collect();
     Ok(Listing {
         segments,
         orphans,
@@ -171,7 +171,8 @@ fn swap_range(
     finished: &[&String],
 ) -> Result<std::ops::Range<i64>, Error> {
     // Nothing lies between them yet.
-    let (mut first, mut after) = (i64::MAX, i64::MIN);
+    let mut first = i64::MAX;
+    let mut after = i64::MIN;
     for name in finished {
         let Some((base, kind)) = names::parse_file_name(name) else {
             continue;
@@ -186,7 +187,8 @@ fn swap_range(
             .open(&path, fs::Access::Existing)
             .map_err(failed)?;
         // The segment of the same name goes, also if nothing is left of its records.
-        let (mut at, mut end) = (0_u32, base + 1);
+        let mut at = 0_u32;
+        let mut end = base + 1;
         while let Some(header) = header_at(&*file, at).map_err(failed)? {
             at = at.saturating_add(header.size_in_file());
             end = end.max(header.next_offset().0);

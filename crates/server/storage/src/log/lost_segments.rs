@@ -73,7 +73,8 @@ impl SegmentCheck<'_> {
         // A segment of another size may have the records of those behind it.
         let mut may_be_merged = false;
         for (i, expected) in manifest.segments.iter().enumerate() {
-            let (base, size) = (expected.base, u64::from(expected.size));
+            let base = expected.base;
+            let size = u64::from(expected.size);
             let next = manifest.segments.get(i + 1).map(|next| next.base);
             let found = segments.binary_search_by_key(&base, |segment| segment.base);
             let length = found.ok().map(|at| segments[at].log.length);
@@ -221,7 +222,8 @@ impl Log {
         self.check_usable()?;
         let exists = |kind| fs::exists(&*self.directory().fs, &self.files.path(base, kind));
         if kind == suffix::LOG && self.view.read().active.base == base && !exists(kind) {
-            let (end, written_ms) = (self.log_end_offset(), writer.written_ms);
+            let end = self.log_end_offset();
+            let written_ms = writer.written_ms;
             if end == base {
                 self.files.create_log_file(base)?;
                 self.offsets.folder_unsynced.store(true, Release);

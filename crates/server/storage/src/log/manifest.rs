@@ -56,18 +56,17 @@ pub(super) enum SyncMode {
 impl Log {
     /// Writes the manifest for this recovery point, unless the file says the same. The caller holds the flush lock.
     pub(super) fn write_manifest(&self, end: Offset, mode: SyncMode) -> Result<(), Error> {
-        let (manifest, before) = (self.manifest_at(end), *self.manifest.lock());
+        let manifest = self.manifest_at(end);
+        let before = *self.manifest.lock();
         self.write_remote_prefix()?;
         let after = ManifestState::of(&manifest);
         let is_needless = manifest.start.max(end) == Offset::ZERO && before.written.is_none();
         if after.written == before.written || is_needless {
             return Ok(());
         }
-        let (directory, path, text) = (
-            self.directory(),
-            self.files.named(names::MANIFEST),
-            manifest.encode(),
-        );
+        let directory = self.directory();
+        let path = self.files.named(names::MANIFEST);
+        let text = manifest.encode();
         let failed = |error: std::io::Error| directory.failed(&path, &error);
         let file = directory.fs.open(&path, Access::Kept).map_err(failed)?;
         self.forget_manifest();
@@ -93,7 +92,8 @@ impl Log {
 
     /// Removes the manifest durably.
     pub(super) fn withdraw_manifest(&self, _flush: &FlushState) -> Result<(), Error> {
-        let (directory, path) = (self.directory(), self.files.named(names::MANIFEST));
+        let directory = self.directory();
+        let path = self.files.named(names::MANIFEST);
         self.forget_manifest();
         fs::remove_if_exists(&*directory.fs, &path)
             .map_err(|error| directory.failed(&path, &error))?;
@@ -168,9 +168,11 @@ impl Log {
             .range(..end)
             .map(|(_, segment)| segment.summary())
             .collect();
-        let (active, mut last_times_checksum) = (&view.active, None);
+        let active = &view.active;
+        let mut last_times_checksum = None;
         if active.base < end {
-            let (time_entries, txn_index) = (active.written.times, active.txn_index.summary());
+            let time_entries = active.written.times;
+            let txn_index = active.txn_index.summary();
             segments.push(SegmentSummary {
                 base: active.base,
                 size: active.size,

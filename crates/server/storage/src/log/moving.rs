@@ -111,7 +111,8 @@ impl Log {
         let Some(segment) = segments.get(first) else {
             return self.log_end_offset();
         };
-        let (base, size) = (segment.base(), i128::from(segment.size().max(1)));
+        let base = segment.base();
+        let size = i128::from(segment.size().max(1));
         let copied = i128::from(future.length_of(base, suffix::LOG)).min(size);
         base.plus((i128::from(self.end_of(segment) - base) * copied / size) as i64)
     }
@@ -141,7 +142,8 @@ impl Log {
         let to = future.directory.folder_for(&self.partition)?;
         future.mark_complete(&self.partition)?;
 
-        let (source, target) = (self.directory(), &*future.directory);
+        let source = self.directory();
+        let target = &*future.directory;
         let deleted = source.path.join(names::deleted_folder_name(
             &self.partition,
             uuid::Uuid::new_v4(),

@@ -77,9 +77,11 @@ impl OpenLog {
         listing: &mut Listing,
         stop: LastStop,
     ) -> Result<(RecoveredLog, LeaderEpochs), Error> {
-        let (config, manifest, now_ms) = (&self.config, last.manifest.as_ref(), self.now_ms);
-        let (confirmed_end, recovery_point) =
-            (last.ends.confirmed_end(), last.ends.recovery_point());
+        let config = &self.config;
+        let manifest = last.manifest.as_ref();
+        let now_ms = self.now_ms;
+        let confirmed_end = last.ends.confirmed_end();
+        let recovery_point = last.ends.recovery_point();
         let latest_snapshot = listing
             .snapshots
             .last()
@@ -130,7 +132,8 @@ impl Log {
         let mut listing = list(&files)?;
         let listed = listing.segments.len();
         let last = LastCheckpoint::read(&files, &open, &listing)?;
-        let (manifest, recovery_point) = (last.manifest.as_ref(), last.ends.recovery_point());
+        let manifest = last.manifest.as_ref();
+        let recovery_point = last.ends.recovery_point();
         let stop = open.last_stop(manifest.map_or(recovery_point, |manifest| manifest.end));
         let topic_id = read_topic_id(&files, &stop)?;
         if listed == 0 && topic_id.is_some() {

@@ -124,7 +124,8 @@ impl Log {
 
     /// The same up to the log's end. `None` if there is nothing to read.
     pub(super) fn bounded(&self, mut read: Read) -> Result<Option<Read>, Error> {
-        let (start, end) = (self.log_start_offset(), self.log_end_offset());
+        let start = self.log_start_offset();
+        let end = self.log_end_offset();
         if !(start..=end).contains(&read.from) {
             return Err(Error::OffsetOutOfRange {
                 requested: read.from,
@@ -256,7 +257,8 @@ impl Log {
 
     /// Length of the whole and sound batches at the front that end below `upper_bound`, and the offset after them.
     fn whole_batches(&self, bytes: &[u8], upper_bound: Offset) -> (usize, Option<Offset>) {
-        let (mut at, mut next) = (0, None);
+        let mut at = 0;
+        let mut next = None;
         let mut before = (at, next);
         let mut epochs = [None::<LeaderEpoch>; 2];
         while let Ok(header) = BatchHeader::read(&bytes[at..]) {

@@ -62,7 +62,8 @@ impl ReadAhead {
         response: impl Iterator<Item = &'a FileRecords>,
         max_bytes: usize,
     ) -> Vec<ReadAheadStep> {
-        let (mut before, mut steps) = (std::mem::take(self).cursors, Vec::new());
+        let mut before = std::mem::take(self).cursors;
+        let mut steps = Vec::new();
         for records in response {
             let FileRecords {
                 log,
@@ -87,7 +88,8 @@ impl ReadAhead {
                 None if records.is_cold => Arc::new(Mutex::new(Some(*start..*end))),
                 None => continue,
             };
-            let (file, truncations) = (Arc::downgrade(file), *truncations);
+            let file = Arc::downgrade(file);
+            let truncations = *truncations;
             self.cursors.insert(
                 log.number(),
                 Cursor {
@@ -112,7 +114,8 @@ impl ReadAhead {
         last_read: &Arc<Mutex<Option<Range<u32>>>>,
         max_bytes: usize,
     ) -> Option<ReadAheadStep> {
-        let (log, length) = (&records.log, records.len());
+        let log = &records.log;
+        let length = records.len();
         let own = records.start..records.end;
         let after = last_read
             .lock()
@@ -190,7 +193,8 @@ impl ReadAheadStep {
 
     /// Returns the positions of the last batch if all are sound.
     fn check(&self) -> Result<Option<Range<u32>>, Error> {
-        let (files, base) = (&self.log.files, self.offsets.start);
+        let files = &self.log.files;
+        let base = self.offsets.start;
         let bound = self
             .until
             .saturating_add(MAX_BATCH_BYTES)
@@ -198,7 +202,8 @@ impl ReadAheadStep {
         let mut scan =
             HeaderScan::new(&*self.file, self.after.start, bound).up_to(self.offsets.end);
         while scan.position() < self.after.end && scan.next(files, base)?.is_some() {}
-        let (mut scan, mut last) = (scan.checking_crc(), self.after.clone());
+        let mut scan = scan.checking_crc();
+        let mut last = self.after.clone();
         while last.end < self.until {
             match scan.next(files, base)? {
                 Some((position, header)) if position == last.end => {

@@ -163,7 +163,8 @@ impl Recovery<'_> {
         mut closed: BTreeMap<Offset, Arc<Closed>>,
         last: ScannedSegment,
     ) -> Result<RecoveredLog, Error> {
-        let (base, next) = (last.active.base, last.next);
+        let base = last.active.base;
+        let next = last.next;
         if let Some(doubtful) = last.doubtful {
             self.lacks(doubtful, next);
         }
@@ -290,9 +291,11 @@ impl Recovery<'_> {
         follower: Option<Offset>,
         epochs: &mut LeaderEpochs,
     ) -> Result<ScannedSegment, Error> {
-        let (base, size) = (found.base, self.size(found)?);
+        let base = found.base;
+        let size = self.size(found)?;
         let mut active = Active::empty(base, self.now_ms);
-        let (mut indexed, mut first) = (base, None);
+        let mut indexed = base;
+        let mut first = None;
         if holds_recovery_point {
             first = self.load_indexes(&mut active, found, size)?;
             let last = active.indexes.offsets.last();
@@ -322,7 +325,8 @@ impl Recovery<'_> {
             );
             return self.scan(found, false, follower, epochs);
         }
-        let (mut was_cut, mut doubtful) = (false, None);
+        let mut was_cut = false;
+        let mut doubtful = None;
         active.size = batches.position().min(size);
         let mut latest = LastScannedBatch::after(next);
         while active.size < size {
@@ -411,7 +415,8 @@ impl Recovery<'_> {
         size: u32,
     ) -> Result<Option<Offset>, Error> {
         let failed = |error: std::io::Error| self.files.failed(base, FileKind::Log, &error);
-        let (mut at, mut last) = (from, None);
+        let mut at = from;
+        let mut last = None;
         while at < size {
             let found = scan_segment(file, at, size, Expected::first_of(base), |_, header| {
                 last = last.max(Some(header.next_offset()));
@@ -433,7 +438,8 @@ impl Recovery<'_> {
                 self.files.discard(segment.base, self.now_ms)?;
                 continue;
             }
-            let (file, size) = (self.files.log_file(segment.base)?, self.size(segment)?);
+            let file = self.files.log_file(segment.base)?;
+            let size = self.size(segment)?;
             if let Some(end) = self.end_of_batches(&*file, segment.base, 0, size)? {
                 self.given_out = self.given_out.max(end);
             }

@@ -96,7 +96,8 @@ impl Log {
 
     /// The first offsets of a segment that lie in places known to be damaged.
     fn damaged_in(&self, segment: &Segment, start: Offset) -> Result<Option<Gap>, Error> {
-        let (base, end) = (segment.base(), self.end_of(segment));
+        let base = segment.base();
+        let end = self.end_of(segment);
         let file = self.files.log_file(base)?;
         let mut headers = HeaderScan::new(&*file, 0, segment.size()).up_to(end);
         let mut from = base;
@@ -182,7 +183,8 @@ impl Log {
 
     /// Begins another segment where the records of a full one end. The piece is asked for again.
     fn split(&self, full: &Closed, at: Offset) -> Result<(), Error> {
-        let (mut front, mut rest) = (full.reopened(full.size, 0, 0), full.reopened(0, 0, 0));
+        let mut front = full.reopened(full.size, 0, 0);
+        let mut rest = full.reopened(0, 0, 0);
         (front.end, rest.base) = (at, at);
         self.files.past_damage(|| front.rebuild(&self.files))?;
         self.files.create_log_file(at)?;
@@ -242,7 +244,8 @@ impl Log {
 
     fn fill_segment(&self, old: &Closed, piece: &Piece) -> Result<RepairedSegment, Error> {
         let gap = piece.gap;
-        let (base, end) = (old.base, old.end);
+        let base = old.base;
+        let end = old.end;
         let source = self.files.log_file(base)?;
         let mut output = Output::new(
             &self.files,
@@ -251,7 +254,8 @@ impl Log {
             self.config().index_interval_bytes,
         );
         output.differ()?;
-        let (mut missing, mut batches) = (Vec::new(), Some(&piece.batches));
+        let mut missing = Vec::new();
+        let mut batches = Some(&piece.batches);
         let mut headers = HeaderScan::verifying(&*source, 0, old.size).up_to(end);
         let mut next = base;
         loop {
@@ -330,12 +334,14 @@ struct Piece {
 
 impl Piece {
     fn parse(gap: Gap, bytes: Bytes) -> Result<Self, Error> {
-        let (mut batches, mut end) = (Vec::new(), gap.from);
+        let mut batches = Vec::new();
+        let mut end = gap.from;
         for batch in Batches::new(bytes) {
             let invalid = |error| Error::InvalidBatch(Arc::new(error));
             let batch = batch.map_err(invalid)?;
             batch.verify_crc().map_err(invalid)?;
-            let (base, next) = (batch.base_offset, batch.next_offset());
+            let base = batch.base_offset;
+            let next = batch.next_offset();
             // A leader that lacks the records, too, covers their offsets with an empty batch.
             if base >= gap.to || batch.record_count == 0 && next > gap.to {
                 end = gap.to;

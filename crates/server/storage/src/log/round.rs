@@ -26,7 +26,8 @@ pub(crate) fn flush_together<'a>(
     directory: &Directory,
     logs: impl Iterator<Item = &'a Log>,
 ) -> Result<FileSize, Error> {
-    let (mut entries, mut locked) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut locked = Vec::new();
     for log in logs {
         // Nothing is truncated, moved or deleted until the round is over. But nobody waits for one who does that.
         let Some(lock) = log.flush_lock.try_lock() else {
@@ -89,7 +90,8 @@ impl Log {
         }
         let flushed = (*self.flushed_position.lock())?;
         let view = self.view.read();
-        let (base, size) = (view.active.base, view.active.size);
+        let base = view.active.base;
+        let size = view.active.size;
         // A replay creates no file, so the names must be durable. A roll says so before the first append to its segment.
         let fits = base == flushed.base
             && size.checked_sub(flushed.position)? <= MAX_ENTRY_BYTES
@@ -103,7 +105,9 @@ impl Log {
 
     /// Reads the batches back from the page cache, which costs less than to keep them from each append.
     fn entry(&self, range: &UnflushedRange) -> Result<Entry, Error> {
-        let (base, position, length) = (range.base, range.positions.start, range.positions.len());
+        let base = range.base;
+        let position = range.positions.start;
+        let length = range.positions.len();
         let failed = |error: io::Error| self.files.failed(base, FileKind::Log, &error);
         let mut batches = Vec::new();
         self.files

@@ -76,10 +76,8 @@ struct Scanned {
 impl Log {
     /// Checks about `max_bytes` of one segment, from the batch with this offset on.
     pub(crate) fn scrub(&self, from: ScrubCursor, max_bytes: u32) -> Result<ScrubbedPiece, Error> {
-        let (known, missing) = (
-            self.files.damaged.count(),
-            self.files.missing.count(Offset::ZERO),
-        );
+        let known = self.files.damaged.count();
+        let missing = self.files.missing.count(Offset::ZERO);
         let (mut piece, is_suspect) = self.undisturbed(|| self.scrub_on_disk(from, max_bytes))?;
         if is_suspect {
             let (base, removals, scanned) = self.undisturbed(|| {
@@ -177,10 +175,8 @@ impl Log {
         from: ScrubCursor,
         max_bytes: u32,
     ) -> Result<Scanned, Error> {
-        let (state, end) = (
-            (self.number(), self.offsets.removals.load(Acquire)),
-            self.end_of(segment),
-        );
+        let state = (self.number(), self.offsets.removals.load(Acquire));
+        let end = self.end_of(segment);
         let exact = from
             .exact
             .filter(|exact| exact.state == state && exact.segment == segment.base());
@@ -196,7 +192,8 @@ impl Log {
                 .up_to(end)
                 .checking_crc(),
         };
-        let (mut limit, mut has_markers) = (None, false);
+        let mut limit = None;
+        let mut has_markers = false;
         while let Some((position, header)) = batches.next(&self.files, segment.base())? {
             has_markers |= header.is_control();
             let is_new = header.last_offset() >= from.offset;
@@ -241,16 +238,13 @@ impl Log {
         }
         let path = self.files.path(base, suffix::LOG);
         let failed = |error: io::Error| self.directory().failed(&path, &error);
-        let (cached, disk) = (
-            self.files.log_file(base)?,
-            self.directory().fs.open_uncached(&path).map_err(failed)?,
-        );
+        let cached = self.files.log_file(base)?;
+        let disk = self.directory().fs.open_uncached(&path).map_err(failed)?;
         for position in positions.clone().step_by(CHUNK as usize) {
-            let (length, position) = (
-                CHUNK.min(positions.end - position) as usize,
-                u64::from(position),
-            );
-            let (mut in_cache, mut on_disk) = (Vec::new(), Vec::new());
+            let length = CHUNK.min(positions.end - position) as usize;
+            let position = u64::from(position);
+            let mut in_cache = Vec::new();
+            let mut on_disk = Vec::new();
             cached
                 .read_at(&mut in_cache, length, position)
                 .map_err(failed)?;

@@ -79,7 +79,8 @@ impl RemotePrefix {
         listing: &Listing,
         local_start: Offset,
     ) -> Result<Self, Error> {
-        let (mut start, mut epochs) = (NOT_TIERED, LeaderEpochs::default());
+        let mut start = NOT_TIERED;
+        let mut epochs = LeaderEpochs::default();
         if listing.length_of(names::REMOTE_PREFIX).is_some() {
             let path = files.named(names::REMOTE_PREFIX);
             match decode(&files.directory.read_if_exists(&path)?.unwrap_or_default()) {
@@ -194,11 +195,9 @@ impl Log {
     /// Takes over those of the tier's epochs that lie before all known ones.
     pub fn learn_remote_epochs(&self, epochs: &[(i32, i64)]) {
         let _writer = self.writer.lock();
-        let (known, earliest, start) = (
-            self.leader_epochs(),
-            self.earliest_offset(),
-            self.log_start_offset(),
-        );
+        let known = self.leader_epochs();
+        let earliest = self.earliest_offset();
+        let start = self.log_start_offset();
         if earliest < start && known.first().is_none_or(|first| first.1 > earliest.0) {
             self.remote.set_epochs(
                 LeaderEpochs::default()
@@ -340,7 +339,8 @@ impl Log {
         let Ok(decoded) = producer_snapshot::decode(producers) else {
             return Ok(Producers::default());
         };
-        let (directory, path) = (self.directory(), self.files.path(*end, suffix::SNAPSHOT));
+        let directory = self.directory();
+        let path = self.files.path(*end, suffix::SNAPSHOT);
         fs::replace_file(&*directory.fs, &path, producers)
             .map_err(|error| directory.failed(&path, &error))?;
         writer.snapshots.insert(end.0);
@@ -353,7 +353,8 @@ impl Log {
         if !self.remote.is_unwritten.swap(false, AcqRel) {
             return Ok(());
         }
-        let (directory, path) = (self.directory(), self.files.named(names::REMOTE_PREFIX));
+        let directory = self.directory();
+        let path = self.files.named(names::REMOTE_PREFIX);
         let written = match self.remote.start.load(Acquire) {
             NOT_TIERED => fs::remove_if_exists(&*directory.fs, &path),
             start => {

@@ -49,7 +49,8 @@ impl Log {
         header: &BatchHeader,
         append: &Append,
     ) -> Result<(), ProducerError> {
-        let (producer_id, epoch) = (header.producer_id, header.producer_epoch);
+        let producer_id = header.producer_id;
+        let epoch = header.producer_epoch;
         if header.is_control() {
             self.verifications
                 .lock()

@@ -32,7 +32,8 @@ impl Log {
         }
         let _at_work = Truncation::begin(self, &flush)?;
         let first = self.view.read().segments()[0].base();
-        let (earliest, start) = (self.earliest_offset(), self.log_start_offset());
+        let earliest = self.earliest_offset();
+        let start = self.log_start_offset();
         // Behind a remote tier, the log must keep the state of its producers, or get it from there again.
         let starts_over = if earliest < start {
             offset < start

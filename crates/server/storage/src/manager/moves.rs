@@ -168,16 +168,12 @@ impl LogManager {
     fn begin_move(&self, log: Arc<Log>, target: &DirectorySlot) -> Result<(), Error> {
         let partition = log.partition().clone();
         let folder = FutureFolder::create(&target.directory, &partition, log.topic_id())?;
-        let (from, to) = (
-            log.directory().path.display(),
-            target.directory.path.display(),
-        );
+        let from = log.directory().path.display();
+        let to = target.directory.path.display();
         tracing::info!(%partition, %from, %to, bytes = log.size_in_bytes(), "the log moves to another log directory");
         log.set_moving(true);
-        let (copy, status) = (
-            Mutex::new(Some(GrowingCopy { folder, rounds: 0 })),
-            Mutex::default(),
-        );
+        let copy = Mutex::new(Some(GrowingCopy { folder, rounds: 0 }));
+        let status = Mutex::default();
         let begun = Move {
             log,
             target: target.directory.id(),
@@ -191,14 +187,12 @@ impl LogManager {
     /// Describes the moves that are under way, in the order of their partitions.
     pub fn moves(&self) -> Vec<MoveDescription> {
         let describe = |running: &Arc<Move>| {
-            let (
-                log,
-                Status {
-                    size,
-                    end,
-                    is_paused,
-                },
-            ) = (&running.log, *running.status.lock());
+            let log = &running.log;
+            let Status {
+                size,
+                end,
+                is_paused,
+            } = *running.status.lock();
             MoveDescription {
                 partition: log.partition().clone(),
                 target: running.target,
@@ -263,7 +257,8 @@ impl LogManager {
         let Some(GrowingCopy { folder, .. }) = &mut *present else {
             return Ok(MoveProgress::Ended);
         };
-        let (log, partition) = (&running.log, running.log.partition());
+        let log = &running.log;
+        let partition = running.log.partition();
         let source = self.slot_of(log.directory_id()).ok_or(Error::NoDirectory)?;
         let target = self.slot_for_new(Some(running.target))?;
         let switched = {
@@ -347,7 +342,8 @@ fn has_room(directory: &Directory, bytes: u64) -> bool {
 
 /// After the move, because an offset that is too small costs only time.
 fn hand_over_cleaned_offset(log: &Log, source: &Directory) -> Result<(), Error> {
-    let (partition, truncations) = (log.partition(), log.truncations());
+    let partition = log.partition();
+    let truncations = log.truncations();
     let Some(offset) = source.cleaned_offset(partition)? else {
         return Ok(());
     };

@@ -108,10 +108,8 @@ impl Scrubber {
             .queue
             .front()
             .map(|partition| format!("at {partition} {}\n", work.from.offset));
-        let (path, text) = (
-            directory.path.join(names::SCRUBBER),
-            finished.into_iter().chain(at).collect::<String>(),
-        );
+        let path = directory.path.join(names::SCRUBBER);
+        let text = finished.into_iter().chain(at).collect::<String>();
         if let Err(error) = fs::write_unsynced(&*directory.fs, &path, text.as_bytes()) {
             tracing::debug!(path = %path.display(), %error, "the scrubber's position is not written down");
         }
@@ -189,7 +187,8 @@ impl LogManager {
         interval: Duration,
         now_ms: i64,
     ) -> Option<ScrubCounts> {
-        let (directory, scrubber) = (&*slot.directory, &slot.scrubber);
+        let directory = &*slot.directory;
+        let scrubber = &slot.scrubber;
         let work = &mut *scrubber.work.lock();
         if self.closed.load(Acquire) {
             return None;
@@ -261,7 +260,9 @@ fn scrub_piece(log: &Log, work: &mut Work, max_bytes: u32) -> ScrubCounts {
         }
     };
     if piece.damaged_places > 0 {
-        let (partition, from, to) = (log.partition(), work.from.offset, piece.next.offset);
+        let partition = log.partition();
+        let from = work.from.offset;
+        let to = piece.next.offset;
         tracing::warn!(%partition, %from, %to, places = piece.damaged_places, "the scrubber has found damage between these offsets");
     }
     // A truncation may have taken the piece away.
@@ -270,11 +271,9 @@ fn scrub_piece(log: &Log, work: &mut Work, max_bytes: u32) -> ScrubCounts {
     } else {
         ScrubCursor::at(work.from.offset.next())
     };
-    let (bytes, damaged_places, read_errors) = (
-        piece.bytes,
-        piece.damaged_places,
-        u64::from(piece.is_unreadable),
-    );
+    let bytes = piece.bytes;
+    let damaged_places = piece.damaged_places;
+    let read_errors = u64::from(piece.is_unreadable);
     ScrubCounts {
         bytes,
         damaged_places,

@@ -85,7 +85,8 @@ impl Entry {
             .ok()
             .filter(|version| *version == VERSION)?;
         let topic_id = Some(body.try_get_u128().ok()?).filter(|id| *id != 0);
-        let (base, position) = (Offset(body.try_get_i64().ok()?), body.try_get_u32().ok()?);
+        let base = Offset(body.try_get_i64().ok()?);
+        let position = body.try_get_u32().ok()?;
         let length = usize::from(body.try_get_u16().ok()?);
         let folder = str::from_utf8(body.get(..length)?).ok()?.to_owned();
         let batches = body.slice(length..);
@@ -128,7 +129,8 @@ pub(super) fn read(marker: u64, file: &Bytes) -> impl Iterator<Item = Item> {
 
 fn body_at(marker: u64, file: &Bytes, at: usize) -> Option<Bytes> {
     let mut rest = file[at..].strip_prefix(&marker.to_be_bytes())?;
-    let (length, crc) = (rest.try_get_u32().ok()?, rest.try_get_u32().ok()?);
+    let length = rest.try_get_u32().ok()?;
+    let crc = rest.try_get_u32().ok()?;
     let body = rest
         .get(..length as usize)
         .filter(|body| !body.is_empty() && crc32c(body) == crc)?;
@@ -142,7 +144,8 @@ mod tests {
     const MARKER: u64 = 0x8122_3344_5566_7788;
 
     fn entry(batches: &[u8]) -> Entry {
-        let (folder, batches) = ("t-0".to_owned(), Bytes::copy_from_slice(batches));
+        let folder = "t-0".to_owned();
+        let batches = Bytes::copy_from_slice(batches);
         Entry {
             folder,
             topic_id: Some(TopicId(Uuid::from_u128(7))),

@@ -155,7 +155,8 @@ fn write_copies(
 fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> {
     let path = name.path_in(&directory.path);
     let content = directory.read_if_exists(&path)?;
-    let (mut copies, mut is_damaged) = (Copies::new(), false);
+    let mut copies = Copies::new();
+    let mut is_damaged = false;
     for item in entry::read(name.marker, &content.unwrap_or_default().into()) {
         let entry = match item {
             Item::Entry(entry) => entry,
@@ -197,7 +198,8 @@ fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> 
 impl Replay<'_> {
     /// Returns whether all entries of the file fit their segments.
     fn apply(&mut self, name: FileName) -> Result<bool, Error> {
-        let (directory, all_fit) = (self.directory, AtomicBool::new(true));
+        let directory = self.directory;
+        let all_fit = AtomicBool::new(true);
         let (copies, is_damaged) = read(directory, name)?;
         self.has_met_damage |= is_damaged;
         let threads = directory.wal.threads_for(copies.len());
@@ -233,7 +235,8 @@ impl Replay<'_> {
         if !fs::is_folder(fs, folder)? || !is_of_topic(fs, folder, copy.topic_id)? {
             return Ok(false);
         }
-        let (mut length, mut next_base) = (None, Offset::MAX);
+        let mut length = None;
+        let mut next_base = Offset::MAX;
         for entry in fs.list(folder)? {
             match names::parse_file_name(&entry.name) {
                 Some((offset, suffix::LOG)) if offset == base.0 => length = Some(entry.length),
@@ -291,7 +294,8 @@ impl CopiedRange {
         let mut present = Vec::new();
         file.read_at(&mut present, self.batches.len(), u64::from(self.position))?;
         present.resize(self.batches.len(), 0);
-        let (mut at, mut lost) = (0, 0);
+        let mut at = 0;
+        let mut lost = 0;
         while at < self.batches.len() {
             let Ok(header) = BatchHeader::read(&self.batches[at..]) else {
                 return Ok(None);
@@ -299,7 +303,8 @@ impl CopiedRange {
             let Some(batch) = self.batches.get(at..at + header.size_in_bytes()) else {
                 return Ok(None);
             };
-            let (found, position) = (&present[at..at + batch.len()], self.position + at as u32);
+            let found = &present[at..at + batch.len()];
+            let position = self.position + at as u32;
             if found != batch {
                 // Most file systems give zeros for what they have not written.
                 let is_unwritten = found
@@ -327,7 +332,8 @@ impl CopiedRange {
 
 /// Follows the batches of a segment until one ends at or beyond a position. Returns the position and the offset that they lead to.
 fn walk_to(file: &dyn LogFile, position: u32) -> io::Result<(u32, Offset)> {
-    let (mut at, mut next) = (0, Offset::ZERO);
+    let mut at = 0;
+    let mut next = Offset::ZERO;
     while at < position
         && let Some(header) = header_at(file, at)?
     {

@@ -98,7 +98,8 @@ fn shown(segments: &[Segment]) -> Vec<String> {
             let text = |bytes: Option<&[u8]>| bytes.map(|bytes| bytes.escape_ascii().to_string());
             for record in batch.records(1 << 22).unwrap().iter() {
                 let record = record.unwrap();
-                let (key, value) = (text(record.key), text(record.value));
+                let key = text(record.key);
+                let value = text(record.value);
                 lines.push(format!(
                     "  {} at {}: {key:?} {value:?}",
                     record.offset, record.timestamp
@@ -121,10 +122,8 @@ fn same(found: &[String], expected: &[String], context: &str) {
 fn what_stays_is_what_kafka_leaves() {
     let mut lines = [0, 0];
     for partition in partitions() {
-        let (before, after) = (
-            recorded(partition, "written"),
-            recorded(partition, "compacted"),
-        );
+        let before = recorded(partition, "written");
+        let after = recorded(partition, "compacted");
         let fs = MemoryFileSystem::new();
         let (_manager, log) = open_with(&fs, &before);
         lines[0] += shown(&before).len();

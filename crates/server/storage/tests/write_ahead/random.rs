@@ -76,10 +76,8 @@ fn contents(manager: &LogManager) -> Vec<Content> {
 }
 
 fn put(random: &mut Random, log: &Log) {
-    let (key, value) = (
-        [random.below(3) as u8],
-        random.next().to_string().repeat(random.below(3) as usize),
-    );
+    let key = [random.below(3) as u8];
+    let value = random.next().to_string().repeat(random.below(3) as usize);
     let mut builder = BatchBuilder::new(Compression::None);
     builder
         .append(&NewRecord {
@@ -94,7 +92,8 @@ fn put(random: &mut Random, log: &Log) {
 }
 
 fn compact(log: &Arc<Log>) {
-    let (min_lag, max_lag) = (Duration::ZERO, Duration::MAX);
+    let min_lag = Duration::ZERO;
+    let max_lag = Duration::MAX;
     let config = CompactionConfig {
         min_dirty_ratio: 0.0,
         min_lag,
@@ -109,10 +108,8 @@ fn compact(log: &Arc<Log>) {
 }
 
 fn act(action: u64, random: &mut Random, manager: &LogManager, log: &Arc<Log>) {
-    let (start, end) = (
-        log.log_start_offset(),
-        log.set_high_watermark(log.flushed_offset()),
-    );
+    let start = log.log_start_offset();
+    let end = log.set_high_watermark(log.flushed_offset());
     let between = start.plus(random.below((end - start + 1) as u64) as i64);
     match action {
         0 => assert!(log.truncate_to(between).is_ok()),
@@ -174,7 +171,8 @@ fn check(disk: &MemoryFileSystem, before: &[Content], after: &[Content], context
 fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
     let mut replays = 0;
     for seed in 0..cases(8) {
-        let (random, fs) = (&mut Random(seed), MemoryFileSystem::new());
+        let random = &mut Random(seed);
+        let fs = MemoryFileSystem::new();
         let manager = open_both(&fs);
         let any_log = |random: &mut Random| {
             log_of(
@@ -190,15 +188,19 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
                     acknowledge(&log).unwrap();
                 }
             }
-            let (log, action) = (any_log(random), random.below(10));
-            let (before, loss) = (contents(&manager), random.next());
-            let ((sender, disks), disk) = (mpsc::channel(), fs.clone());
+            let log = any_log(random);
+            let action = random.below(10);
+            let before = contents(&manager);
+            let loss = random.next();
+            let (sender, disks) = mpsc::channel();
+            let disk = fs.clone();
             fs.interrupt(random.below(25) as usize, move || {
                 sender.send(disk.crash(loss)).unwrap()
             });
             act(action, random, &manager, &log);
             fs.stop_interrupting();
-            let (during, after) = (disks.recv().ok(), contents(&manager));
+            let during = disks.recv().ok();
+            let after = contents(&manager);
             let context = format!("seed {seed}, step {step}, action {action}");
             during
                 .iter()

@@ -26,7 +26,10 @@ fn crowded() -> Player {
 
 /// Returns the ids that match, and the number of pages.
 fn list(player: &mut Player, filter: Filter) -> (Vec<Text>, usize) {
-    let (filter, mut after, mut ids, mut pages) = (Arc::new(filter), None, Vec::new(), 0);
+    let filter = Arc::new(filter);
+    let mut after = None;
+    let mut ids = Vec::new();
+    let mut pages = 0;
     while pages == 0 || after.is_some() {
         let Ok(Reply::Listed(page)) = player.ask(Request::List {
             filter: filter.clone(),

@@ -10,12 +10,14 @@ use crate::{
 /// `W` is the write that is still open in the partition. Returns the state after the inquiry.
 #[track_caller]
 fn check(version: Version, steps: &str, may_lack_marker: bool, expected: Resolution) -> State {
-    let (mut player, mut open) = (Player::at_epoch(0), None);
+    let mut player = Player::at_epoch(0);
+    let mut open = None;
     for step in steps.chars() {
         player.pass(10);
         let epoch = player.state().1;
         if matches!(step, 'W' | 'L') {
-            let (producer, timestamp_ms) = (producer(1, epoch), player.now.unix_ms);
+            let producer = producer(1, epoch);
+            let timestamp_ms = player.now.unix_ms;
             open = Some(Inquiry {
                 producer,
                 topic: "t".into(),

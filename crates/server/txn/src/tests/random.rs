@@ -74,7 +74,8 @@ fn settle(player: &mut Player, first_token: u64) {
 fn play(events: Vec<Event>) {
     let mut player = Player::at_epoch(32_763);
     let mut known: [Vec<Producer>; 2] = [vec![producer(1, 32_763)], vec![producer(9999, 0)]];
-    let (mut unanswered, mut first_token) = (Vec::new(), player.next_token);
+    let mut unanswered = Vec::new();
+    let mut first_token = player.next_token;
     for event in events {
         match event {
             Event::Act {

@@ -17,13 +17,12 @@ fn record(key: &'static [u8], value: &[&[u8]]) -> CoordinatorRecord {
 fn version_1_is_written() {
     let mut player = Player::at_epoch(5);
     assert_eq!(player.act(add(5, V2)), DONE);
-    let (one, now) = (1_i64.to_be_bytes(), player.now.unix_ms.to_be_bytes());
-    let (epoch, timeout, status, topics) = (
-        b"\0\x05",
-        TIMEOUT_MS.to_be_bytes(),
-        b"\x01",
-        b"\x02\x02t\x02\0\0\0\0\0",
-    );
+    let one = 1_i64.to_be_bytes();
+    let now = player.now.unix_ms.to_be_bytes();
+    let epoch = b"\0\x05";
+    let timeout = TIMEOUT_MS.to_be_bytes();
+    let status = b"\x01";
+    let topics = b"\x02\x02t\x02\0\0\0\0\0";
     // Two tagged fields: the previous producer id, and the client's version.
     let tags = [b"\x02\0\x08", &one[..], b"\x02\x02\0\x02"].concat();
     let expected = record(
@@ -36,11 +35,9 @@ fn version_1_is_written() {
 }
 
 fn version_0(status: u8) -> CoordinatorRecord {
-    let (id, time, topics) = (
-        1_i64.to_be_bytes(),
-        7_i64.to_be_bytes(),
-        b"\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\x03",
-    );
+    let id = 1_i64.to_be_bytes();
+    let time = 7_i64.to_be_bytes();
+    let topics = b"\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\x03";
     record(
         KEY,
         &[

@@ -10,7 +10,8 @@ fn a_delayed_end_does_not_end_the_next_transaction() {
         assert_eq!(player.act(add(0, V2)), DONE);
         assert_eq!(player.act(end(0, delayed, V2)), continues(1, 1));
         // The copy waits behind the first partition of the next transaction.
-        let (added, repeated) = (player.begin(add(1, V2)), player.begin(end(0, delayed, V2)));
+        let added = player.begin(add(1, V2));
+        let repeated = player.begin(end(0, delayed, V2));
         player.write_markers();
         assert_eq!(
             (&player.responses[&added], &player.responses[&repeated]),

@@ -80,7 +80,8 @@ fn partitions_are_added_and_verified() {
 
 #[test]
 fn version_1_ends_in_the_same_epoch() {
-    let (committed, aborted) = ("ok 5, PrepareCommit 5", "ok 5, PrepareAbort 5");
+    let committed = "ok 5, PrepareCommit 5";
+    let aborted = "ok 5, PrepareAbort 5";
     check(
         V1,
         &end(5, Commit, V1),
@@ -97,11 +98,9 @@ fn version_1_ends_in_the_same_epoch() {
 
 #[test]
 fn version_2_ends_with_a_new_epoch() {
-    let (committed, aborted, empty) = (
-        "ok 6, PrepareCommit 6",
-        "ok 6, PrepareAbort 6",
-        "ok 6, CompleteAbort 6",
-    );
+    let committed = "ok 6, PrepareCommit 6";
+    let aborted = "ok 6, PrepareAbort 6";
+    let empty = "ok 6, CompleteAbort 6";
     check(
         V2,
         &end(5, Commit, V2),
@@ -129,7 +128,9 @@ fn version_2_ends_with_a_new_epoch() {
 
 #[test]
 fn init_bumps_the_epoch_and_aborts_what_is_open() {
-    let (bumped, aborting, same) = ("ok 6, Empty 6", "wait, PrepareAbort 6", "ok 5, Empty 5");
+    let bumped = "ok 6, Empty 6";
+    let aborting = "wait, PrepareAbort 6";
+    let same = "ok 5, Empty 5";
     for version in [V1, V2] {
         for current in [None, Some(producer(1, 5))] {
             check(

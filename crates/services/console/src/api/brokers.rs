@@ -26,7 +26,8 @@ pub(super) async fn list(access: Access) -> Reply {
         Box::pin(admin.list_reassignments(None)),
         Box::pin(inspect::marks(admin, &serving)),
     );
-    let (mut leaders, mut replicas) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
+    let mut leaders = BTreeMap::<_, usize>::new();
+    let mut replicas = BTreeMap::<_, usize>::new();
     for partition in topics?.iter().flat_map(|topic| &topic.partitions) {
         partition
             .leader

@@ -76,11 +76,9 @@ fn encode(report: &Report, encoder: &mut Encoder) {
         .filter(|it| it.status != Status::Healthy)
         .take(MAX_SERIES)
     {
-        let (part, subject, cause) = (
-            problem.part.name(),
-            problem.finding.subject.as_str(),
-            problem.cause(),
-        );
+        let part = problem.part.name();
+        let subject = problem.finding.subject.as_str();
+        let cause = problem.cause();
         let labels = [
             ("part", part),
             ("status", problem.status.name()),

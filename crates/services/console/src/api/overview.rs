@@ -19,7 +19,8 @@ pub(super) async fn console(
     caller: Caller,
     headers: HeaderMap,
 ) -> Reply {
-    let (settings, session) = (&console.settings, console.session(&caller, &headers));
+    let settings = &console.settings;
+    let session = console.session(&caller, &headers);
     let user = caller
         .credentials()
         .map(|credentials| match (&session, credentials) {

@@ -97,7 +97,9 @@ pub(super) async fn commit(
         } else {
             "ends"
         };
-        let (topic, partition, offset) = (&new.topic, new.partition, new.new_offset);
+        let topic = &new.topic;
+        let partition = new.partition;
+        let offset = new.new_offset;
         let message = format!(
             "the log of {topic}-{partition} {side} at offset {offset}; nothing was changed"
         );

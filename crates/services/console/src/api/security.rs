@@ -108,9 +108,10 @@ struct Acl {
 impl Acl {
     /// Refuses the words of filters, with which one deletion would remove many ACLs.
     fn into_binding(self) -> Result<AclBinding> {
-        let (resource_type, pattern_type) =
-            (self.resource_type.parse()?, self.pattern_type.parse()?);
-        let (operation, permission) = (self.operation.parse()?, self.permission.parse()?);
+        let resource_type = self.resource_type.parse()?;
+        let pattern_type = self.pattern_type.parse()?;
+        let operation = self.operation.parse()?;
+        let permission = self.permission.parse()?;
         if resource_type == AclResourceType::Any
             || matches!(pattern_type, PatternType::Any | PatternType::Match)
             || operation == AclOperation::Any

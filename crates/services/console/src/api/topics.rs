@@ -138,7 +138,8 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
         .await;
     let partitions = topic.partitions.iter().map(|partition| {
         let at = TopicPartition::new(Arc::clone(&topic.name), partition.index);
-        let (start, end) = (starts.get(&at).copied(), ends.get(&at).copied());
+        let start = starts.get(&at).copied();
+        let end = ends.get(&at).copied();
         json!({
             "index": partition.index,
             "leader": partition.leader.map(|leader| leader.0),
@@ -151,7 +152,8 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
         })
     });
     let history = access.console.sampler.history();
-    let (mut groups, mut progress) = (Vec::new(), Vec::new());
+    let mut groups = Vec::new();
+    let mut progress = Vec::new();
     for reading in visible.group_topics(&history) {
         let Some((_, found)) = reading.topics.iter().find(|(read, _)| **read == topic.name) else {
             continue;

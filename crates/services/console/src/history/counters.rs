@@ -77,7 +77,8 @@ impl Counters {
 
     /// Returns what was written and what was read since the previous sample, and what groups have not read.
     fn recent_ranges(&mut self, sample: &Sample) -> Vec<(TopicPartition, Range<i64>)> {
-        let (earlier, mut ranges) = (std::mem::take(&mut self.previous), Vec::new());
+        let earlier = std::mem::take(&mut self.previous);
+        let mut ranges = Vec::new();
         self.previous.extend(
             sample
                 .ends

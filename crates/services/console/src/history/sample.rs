@@ -55,7 +55,9 @@ async fn sizes(admin: &Admin) -> HashMap<Arc<str>, i64> {
 
 async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<String, GroupSample> {
     let mut found = BTreeMap::new();
-    let (mut consumer, mut share, mut streams) = (Vec::new(), Vec::new(), Vec::new());
+    let mut consumer = Vec::new();
+    let mut share = Vec::new();
+    let mut streams = Vec::new();
     for (listing, positions) in groups::positions_of_all(admin, listed.to_vec()).await {
         let convert = |(at, it): (_, groups::Position)| {
             (

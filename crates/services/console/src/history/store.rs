@@ -138,7 +138,8 @@ impl History {
         let mut earlier = std::mem::take(&mut self.topics);
         for name in sample.topics {
             let mut topic = earlier.remove(&name).unwrap_or_default();
-            let (mut written, mut records) = (0_i64, Vec::new());
+            let mut written = 0_i64;
+            let mut records = Vec::new();
             for (at, end) in of_topic(&sample.ends, &name) {
                 written = written.saturating_add(
                     sample
@@ -243,7 +244,9 @@ impl GroupHistory {
                 continue;
             }
             let mut topic = earlier.remove(name).unwrap_or_default();
-            let (mut read, mut lag, mut lag_ms) = (0_i64, Some(0_i64), Some(0));
+            let mut read = 0_i64;
+            let mut lag = Some(0_i64);
+            let mut lag_ms = Some(0);
             for (at, position) in of_topic(positions, name) {
                 read = read.saturating_add(
                     counts

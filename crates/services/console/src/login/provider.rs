@@ -162,7 +162,8 @@ impl Provider {
             ("redirect_uri", &self.redirect_uri()),
             ("code_verifier", &attempt.code_verifier()),
         ];
-        let (tokens, metadata) = (self.request_tokens(&form).await?, self.metadata().await?);
+        let tokens = self.request_tokens(&form).await?;
+        let metadata = self.metadata().await?;
         let expected = Expected {
             issuer: &metadata.issuer,
             client_id: &self.settings.client_id,
@@ -184,7 +185,8 @@ impl Provider {
     }
 
     async fn request_tokens(&self, grant: &[(&str, &str)]) -> Result<Tokens> {
-        let (endpoint, sent_ms) = (self.token_endpoint().await?, now_ms());
+        let endpoint = self.token_endpoint().await?;
+        let sent_ms = now_ms();
         let response = self.send_grant(endpoint, grant).await;
         response
             .and_then(|response| Tokens::parse(&response, sent_ms))

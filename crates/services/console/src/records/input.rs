@@ -65,7 +65,8 @@ pub(super) async fn encode(
     records: Vec<NewRecord>,
 ) -> Result<Vec<EncodedRecord>> {
     let [key_type, value_type] = protobuf::types_of(&access.console.settings.protobuf, topic);
-    let (registry, topic) = (access.registry()?, topic.to_owned());
+    let registry = access.registry()?;
+    let topic = topic.to_owned();
     let encode_record = move |record: NewRecord| -> Result<EncodedRecord> {
         let encode = |input: Option<Input>, side: &str, message: Option<&MessageType>| {
             input

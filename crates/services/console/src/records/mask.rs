@@ -120,7 +120,8 @@ impl Mask {
             *json = Json::String(HIDDEN.into());
             return true;
         }
-        let (mut is_changed, length) = (false, path.len());
+        let mut is_changed = false;
+        let length = path.len();
         match json {
             Json::Array(items) => {
                 items

@@ -39,7 +39,9 @@ pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: By
 pub(crate) async fn import(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
     let records = input::encode(&access, &topic, body(&bytes)?).await?;
     let producer = producer_for(&access, &topic).await?;
-    let (mut deliveries, mut failed, mut problem) = (Vec::new(), Vec::new(), None);
+    let mut deliveries = Vec::new();
+    let mut failed = Vec::new();
+    let mut problem = None;
     for record in &records {
         match send(&producer, &topic, record).await {
             Ok(delivery) => deliveries.push(delivery),
@@ -95,7 +97,8 @@ async fn send(producer: &Producer, topic: &str, record: &EncodedRecord) -> Resul
         timestamp,
         ..
     } = *record;
-    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    let key = record.key.as_deref();
+    let value = record.value.as_deref();
     Ok(producer
         .send(Record {
             topic,

@@ -30,12 +30,14 @@ pub(super) async fn search(
     direction: Direction,
     mut limit: usize,
 ) -> Result<&'static str> {
-    let (started, total) = (Instant::now(), cursor.len().max(1));
+    let started = Instant::now();
+    let total = cursor.len().max(1);
     // Up to every second offset is the marker of a transaction.
     let mut width = 2 * limit as i64;
     loop {
         let done = |cursor: &Cursor| Some(1.0 - cursor.len() as f64 / total as f64);
-        let (window, scanned) = (cursor.window(direction, width), scanner.scanned);
+        let window = cursor.window(direction, width);
+        let scanned = scanner.scanned;
         let mut page = Page::new(window.clone(), direction, limit);
         if !window.is_empty() {
             (scanner, page) =
@@ -72,7 +74,8 @@ async fn read_window(
 ) -> Result<(Box<Scanner>, Page<MatchedRecord>)> {
     let fetch_bytes = (width * 512).clamp(64 << 10, 1 << 20) as i32;
     let mut consumer = reader.consumer(window, fetch_bytes, End::Latest).await?;
-    let (mut last_batch, mut last_progress) = (Instant::now(), Instant::now());
+    let mut last_batch = Instant::now();
+    let mut last_progress = Instant::now();
     while !consumer.assignment().is_empty() && !consumer.is_finished() {
         let batches = scanner::next_chunk(&mut consumer, PROGRESS_INTERVAL).await?;
         if batches.is_empty() && last_batch.elapsed() > STALL_TIMEOUT {

@@ -49,7 +49,8 @@ pub(super) async fn next_chunk(
     consumer: &mut Consumer,
     timeout: Duration,
 ) -> Result<Vec<FetchedBatch>> {
-    let (mut batches, mut bytes) = (Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut bytes = 0;
     while bytes < CHUNK_BYTES
         && let Some(batch) = consumer
             .poll(if batches.is_empty() {

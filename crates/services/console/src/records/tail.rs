@@ -23,9 +23,11 @@ pub(super) async fn follow(
     limit: usize,
 ) -> Result<&'static str> {
     let mut consumer = reader.consumer(&cursor, 1 << 20, End::Never).await?;
-    let (mut sent, mut last_check) = (0, Instant::now());
+    let mut sent = 0;
+    let mut last_check = Instant::now();
     loop {
-        let (deadline, scanned) = (Instant::now() + TICK, scanner.scanned);
+        let deadline = Instant::now() + TICK;
+        let scanned = scanner.scanned;
         let mut page = Page::new(cursor.clone(), Direction::Backward, limit);
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
             let batches = scanner::next_chunk(&mut consumer, remaining).await?;

@@ -124,7 +124,8 @@ impl View {
         content: [Option<&'a [u8]>; 2],
         id_header: Option<&[u8]>,
     ) -> Option<Part<'a>> {
-        let (bytes, format) = (content[side as usize]?, self.formats[side as usize]);
+        let bytes = content[side as usize]?;
+        let format = self.formats[side as usize];
         // In an envelope, a map may be a list of pairs, in which a mask would not find its names.
         let form = if self.has_mask() {
             Form::Readable
@@ -149,10 +150,8 @@ impl View {
     }
 
     pub(super) fn header<'a>(&self, name: &[u8], bytes: &'a [u8]) -> Part<'a> {
-        let (field, format) = (
-            Field::with_format(self.header_format, bytes),
-            self.header_format,
-        );
+        let field = Field::with_format(self.header_format, bytes);
+        let format = self.header_format;
         let root = || format!("headers.{}", String::from_utf8_lossy(name));
         let masked = self
             .mask

@@ -158,7 +158,9 @@ impl Decider<'_> {
 
     /// Returns all schemas that the references lead to. Each comes after those that it references.
     fn resolve(&self, context: &str, references: &[Reference]) -> Result<Vec<ResolvedReference>> {
-        let (mut resolved, mut names, mut bytes) = (Vec::new(), HashSet::new(), 0);
+        let mut resolved = Vec::new();
+        let mut names = HashSet::new();
+        let mut bytes = 0;
         // The path from the schema to the reference at hand. It is no recursion, because a chain can be long.
         let mut path: Vec<(Option<(&str, &Version)>, _)> = vec![(None, references.iter())];
         while let Some((parent, remaining)) = path.last_mut() {
@@ -212,10 +214,8 @@ impl Decider<'_> {
         reference: &Reference,
         with_deleted: bool,
     ) -> Result<&Version> {
-        let (subject, version) = (
-            subject::qualify(context, &reference.subject),
-            reference.version,
-        );
+        let subject = subject::qualify(context, &reference.subject);
+        let version = reference.version;
         let found = self.state.version(&subject, version, with_deleted);
         found
             .map(|found| &**found)

@@ -170,7 +170,8 @@ impl<'a> Decider<'a> {
         let Proposal {
             subject, request, ..
         } = proposal;
-        let (context, config) = (subject::context_of(subject), self.effective_config(subject));
+        let context = subject::context_of(subject);
+        let config = self.effective_config(subject);
         let is_import = self.check_mode(subject, request.id().is_some())?;
         let version = self.new_version(subject, request, is_import)?;
         let mut candidate =

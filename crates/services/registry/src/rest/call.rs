@@ -185,10 +185,8 @@ impl Call {
     }
 
     fn bounds(&self, limit: Limit) -> Result<(usize, usize)> {
-        let (offset, length) = (
-            self.parameter("offset").unwrap_or("0"),
-            self.parameter("limit").unwrap_or("-1"),
-        );
+        let offset = self.parameter("offset").unwrap_or("0");
+        let length = self.parameter("limit").unwrap_or("-1");
         let offset = offset
             .parse()
             .map_err(|_| invalid_parameter("offset", offset, "a number from 0 on"))?;

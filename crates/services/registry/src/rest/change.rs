@@ -39,7 +39,8 @@ impl Call {
     }
 
     pub(super) async fn change(&self, decide: Decide) -> Result<Outcome> {
-        let (shared, settings) = (&self.shared, &self.shared.settings);
+        let shared = &self.shared;
+        let settings = &self.shared.settings;
         self.caller.describe_change(self.audit_detail());
         if !self.state.is_loaded {
             // A request that writes nothing does not create the topic.

@@ -107,10 +107,8 @@ impl Call {
 
     /// All subjects of a context share its ids, and new ones follow the highest.
     pub(super) async fn require_id(&self, id: i32) -> Result<()> {
-        let (limit, right) = (
-            self.shared.settings.user_max_id,
-            Operation::AlterConfigs.on_cluster(),
-        );
+        let limit = self.shared.settings.user_max_id;
+        let right = Operation::AlterConfigs.on_cluster();
         if (limit > 0 && id.unsigned_abs() <= limit)
             || self.caller.has(std::slice::from_ref(&right)).await? == [true]
         {

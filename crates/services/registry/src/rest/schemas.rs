@@ -19,7 +19,8 @@ pub(super) async fn types(_: &Call) -> Result<Response> {
 pub(super) async fn list(call: &Call) -> Result<Response> {
     call.refuse(&["resourceType", "associationType", "lifecycle"])?;
     let prefix = call.in_context(call.parameter("subjectPrefix").unwrap_or_default());
-    let (with_deleted, is_latest_only) = (call.flag("deleted")?, call.flag("latestOnly")?);
+    let with_deleted = call.flag("deleted")?;
+    let is_latest_only = call.flag("latestOnly")?;
     let mut subjects = call.state.subjects_with_prefix(&prefix);
     let mut aliases = BTreeMap::<String, Vec<&str>>::new();
     if call.flag("aliases")? {

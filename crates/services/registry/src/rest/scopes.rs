@@ -38,7 +38,8 @@ fn not_configured(code: u32, scope: &str, what: &str) -> ApiError {
 }
 
 pub(super) async fn config(call: &Call) -> Result<Response> {
-    let (scope, decider) = (readable_scope(call).await?, call.decider());
+    let scope = readable_scope(call).await?;
+    let decider = call.decider();
     let config = if call.flag("defaultToGlobal")? {
         Some(decider.effective_config(&scope))
     } else {
@@ -50,7 +51,8 @@ pub(super) async fn config(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn update_config(call: &Call) -> Result<Response> {
-    let (scope, update) = (changeable_scope(call).await?, call.json::<Fields>()?);
+    let scope = changeable_scope(call).await?;
+    let update = call.json::<Fields>()?;
     call.respond_to_change(move |decider| {
         Ok(decider.update_config(&scope, &update)?.map(Value::from))
     })
@@ -64,7 +66,8 @@ pub(super) async fn delete_config(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn mode(call: &Call) -> Result<Response> {
-    let (scope, decider) = (readable_scope(call).await?, call.decider());
+    let scope = readable_scope(call).await?;
+    let decider = call.decider();
     let mode = if call.flag("defaultToGlobal")? {
         Some(decider.effective_mode(&scope))
     } else {
@@ -74,7 +77,8 @@ pub(super) async fn mode(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn set_mode(call: &Call) -> Result<Response> {
-    let (scope, is_forced) = (changeable_scope(call).await?, call.flag("force")?);
+    let scope = changeable_scope(call).await?;
+    let is_forced = call.flag("force")?;
     let mode = match call.json::<Fields>()?.remove("mode") {
         Some(Value::String(mode)) => Some(mode.to_ascii_uppercase()),
         Some(Value::Null) => None,
@@ -106,7 +110,8 @@ pub(super) async fn set_mode(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn delete_mode(call: &Call) -> Result<Response> {
-    let (scope, is_recursive) = (changeable_scope(call).await?, call.flag("recursive")?);
+    let scope = changeable_scope(call).await?;
+    let is_recursive = call.flag("recursive")?;
     call.respond_to_change(move |decider| decider.delete_mode(&scope, is_recursive))
         .await
 }

@@ -21,7 +21,8 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
     } else {
         ANY_CONTEXT
     }));
-    let (with_deleted, is_deleted_only) = (call.flag("deleted")?, call.flag("deletedOnly")?);
+    let with_deleted = call.flag("deleted")?;
+    let is_deleted_only = call.flag("deletedOnly")?;
     let is_shown = |versions: &&[Arc<Version>]| match versions
         .iter()
         .rev()
@@ -42,8 +43,8 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
 
 pub(super) async fn versions(call: &Call) -> Result<Response> {
     let subject = call.subject_for(Operation::Describe).await?;
-    let (is_deleted_only, as_negative) =
-        (call.flag("deletedOnly")?, call.flag("deletedAsNegative")?);
+    let is_deleted_only = call.flag("deletedOnly")?;
+    let as_negative = call.flag("deletedAsNegative")?;
     let with_deleted = call.flag("deleted")? || is_deleted_only || as_negative;
     if !call.state.has_subject(&subject, with_deleted) {
         return Err(ApiError::subject_not_found(&subject));
@@ -69,7 +70,8 @@ fn number(call: &Call) -> Result<Option<i32>> {
 
 /// Returns the version that the path names. Whoever may read a schema may read those that it references.
 async fn named_version(call: &Call, with_deleted: bool) -> Result<&Arc<Version>> {
-    let (subject, number) = (call.subject(), number(call));
+    let subject = call.subject();
+    let number = number(call);
     let found = number.as_ref().ok().copied().flatten().and_then(|number| {
         call.state
             .in_all_contexts(&subject)
@@ -101,7 +103,8 @@ pub(super) async fn text(call: &Call) -> Result<Response> {
 
 pub(super) async fn referrers(call: &Call) -> Result<Response> {
     call.subject_for(Operation::Describe).await?;
-    let (version, with_deleted) = (named_version(call, true).await?, call.flag("deleted")?);
+    let version = named_version(call, true).await?;
+    let with_deleted = call.flag("deleted")?;
     let referrers = call
         .state
         .referrers(version)
@@ -117,10 +120,8 @@ pub(super) async fn referrers(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn with_metadata(call: &Call) -> Result<Response> {
-    let (subject, with_deleted) = (
-        call.subject_for(Operation::Describe).await?,
-        call.flag("deleted")?,
-    );
+    let subject = call.subject_for(Operation::Describe).await?;
+    let with_deleted = call.flag("deleted")?;
     if call.parameters("key").count() != call.parameters("value").count() {
         return Err(ApiError::new(
             400,
@@ -128,10 +129,8 @@ pub(super) async fn with_metadata(call: &Call) -> Result<Response> {
         ));
     }
     let found = call.state.versions(&subject).iter().rfind(|version| {
-        let (contract, mut wanted) = (
-            &version.schema.contract,
-            call.parameters("key").zip(call.parameters("value")),
-        );
+        let contract = &version.schema.contract;
+        let mut wanted = call.parameters("key").zip(call.parameters("value"));
         (with_deleted || !version.is_deleted)
             && contract.metadata.is_some()
             && wanted.all(|(key, value)| contract.property(key) == Some(value))
@@ -175,10 +174,8 @@ async fn proposal_for(call: &Call, subject: String) -> Result<Arc<Proposal>> {
 }
 
 pub(super) async fn look_up(call: &Call) -> Result<Response> {
-    let (proposal, with_deleted) = (
-        proposal(call, Operation::Describe).await?,
-        call.flag("deleted")?,
-    );
+    let proposal = proposal(call, Operation::Describe).await?;
+    let with_deleted = call.flag("deleted")?;
     let found = call.shared.compute(&call.state, move |decider| {
         decider.look_up(&proposal, with_deleted).cloned()
     });
@@ -225,7 +222,8 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
     } else {
         Operation::Write
     };
-    let (proposal, is_forced) = (proposal(call, operation).await?, call.flag("force")?);
+    let proposal = proposal(call, operation).await?;
+    let is_forced = call.flag("force")?;
     if is_forced {
         // It does what the level NONE does.
         call.require(Operation::AlterConfigs, &proposal.subject)
@@ -274,7 +272,8 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
 
 pub(super) async fn test(call: &Call) -> Result<Response> {
     let proposal = proposal(call, Operation::Describe).await?;
-    let (number, is_verbose) = (number(call)?, call.flag("verbose")?);
+    let number = number(call)?;
+    let is_verbose = call.flag("verbose")?;
     let messages = match call
         .shared
         .compute(&call.state, move |decider| decider.test(&proposal, number))
@@ -291,10 +290,8 @@ pub(super) async fn test(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn delete(call: &Call) -> Result<Response> {
-    let (subject, is_permanent) = (
-        call.subject_for(Operation::Delete).await?,
-        call.flag("permanent")?,
-    );
+    let subject = call.subject_for(Operation::Delete).await?;
+    let is_permanent = call.flag("permanent")?;
     call.respond_to_change(move |decider| {
         Ok(decider
             .delete_subject(&subject, is_permanent)?
@@ -304,10 +301,8 @@ pub(super) async fn delete(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn delete_version(call: &Call) -> Result<Response> {
-    let (subject, is_permanent) = (
-        call.subject_for(Operation::Delete).await?,
-        call.flag("permanent")?,
-    );
+    let subject = call.subject_for(Operation::Delete).await?;
+    let is_permanent = call.flag("permanent")?;
     let number = number(call)?.unwrap_or_default();
     call.respond_to_change(move |decider| {
         Ok(decider

@@ -69,7 +69,8 @@ impl Call {
         self.refuse(&["findTags"])?;
         let mut view = View::of(version);
         if let Some(format) = self.parameter("format").map(str::to_ascii_lowercase) {
-            let (version, state) = (Arc::clone(version), self.shared.state());
+            let version = Arc::clone(version);
+            let state = self.shared.state();
             let formatted = self
                 .shared
                 .compute(&state, move |decider| decider.formatted(&version, &format));

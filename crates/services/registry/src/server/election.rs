@@ -144,7 +144,8 @@ pub(super) async fn run(
     member: &mut Option<Member<Election>>,
 ) -> Error {
     let member = member.insert(join(shared, port).await);
-    let (group, mut is_first_round) = (&shared.settings.group_id, true);
+    let group = &shared.settings.group_id;
+    let mut is_first_round = true;
     loop {
         let event = member.next().await;
         let leadership = match &event {
@@ -209,7 +210,8 @@ pub(super) async fn run(
 }
 
 async fn join(shared: &Shared, port: u16) -> Member<Election> {
-    let (cluster, settings) = (&shared.cluster, &shared.settings.election);
+    let cluster = &shared.cluster;
+    let settings = &shared.settings.election;
     let _ = shared
         .state
         .subscribe()
@@ -247,7 +249,8 @@ mod tests {
     /// Each member is a host, with `-` if it is not eligible and `*` if it has led.
     fn elected(members: &[&str], is_sticky: bool) -> (Option<String>, i16) {
         let member = |name: &&str| {
-            let (master_eligibility, leader) = (!name.contains('-'), name.contains('*'));
+            let master_eligibility = !name.contains('-');
+            let leader = name.contains('*');
             (
                 name.to_string(),
                 Identity {
@@ -264,7 +267,8 @@ mod tests {
 
     #[test]
     fn a_member_has_only_the_fields_that_every_server_knows() {
-        let (host, scheme) = ("a".to_owned(), Some("http".to_owned()));
+        let host = "a".to_owned();
+        let scheme = Some("http".to_owned());
         let identity = Identity {
             host,
             port: 1,

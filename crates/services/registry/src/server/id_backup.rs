@@ -24,7 +24,9 @@ const BACKOFF_AFTER_REFUSAL: Duration = Duration::from_secs(600);
 impl Shared {
     /// As the leader, saves the highest ids after each change.
     pub(super) async fn back_up_ids(self: Arc<Self>) {
-        let (mut states, mut saved, mut producer) = (self.state.subscribe(), Fields::new(), None);
+        let mut states = self.state.subscribe();
+        let mut saved = Fields::new();
+        let mut producer = None;
         while states.changed().await.is_ok() {
             // Before its first write, a leader has not compared its ids with the saved ones.
             let has_written = self.writer.lock().await.is_some();
@@ -69,10 +71,8 @@ impl Shared {
             .await?;
         }
         let text = Value::from(ids.clone()).to_string();
-        let (key, value) = (
-            Some(self.settings.topic.name.as_bytes()),
-            Some(text.as_bytes()),
-        );
+        let key = Some(self.settings.topic.name.as_bytes());
+        let value = Some(text.as_bytes());
         producer
             .send(producer::Record {
                 topic: TOPIC,

@@ -114,7 +114,8 @@ impl Reader {
 
     pub(super) async fn catch_up(&mut self, creates_topic: bool) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
-        let (cluster, settings) = (&shared.cluster, &shared.settings);
+        let cluster = &shared.cluster;
+        let settings = &shared.settings;
         let topic = match topic::find(cluster, &settings.topic.name).await? {
             Some(topic) => topic,
             None if creates_topic => topic::create(cluster, &settings.topic).await?,
@@ -143,7 +144,8 @@ impl Reader {
                 &mut closed.insert((topic.id, replay)).1
             }
         };
-        let (state, mut is_truncated) = (&mut self.state, false);
+        let state = &mut self.state;
+        let mut is_truncated = false;
         let next_offset = state.next_offset;
         let result = read_to_end(cluster, (replay, next_offset), &topic.name, &mut |record| {
             is_truncated |= record.offset < state.next_offset;

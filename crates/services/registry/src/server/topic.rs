@@ -67,17 +67,16 @@ pub(super) async fn check(
     topic: &Topic,
     settings: &TopicSettings,
 ) -> Result<(), Error> {
-    let (name, partitions) = (&settings.name, topic.partitions.len());
+    let name = &settings.name;
+    let partitions = topic.partitions.len();
     if partitions != 1 {
         return Err(Error::Topic(format!(
             "the topic `{name}` has {partitions} partitions, but the order of schemas needs exactly one; name another \
              topic in `kafkastore.topic`"
         )));
     }
-    let (replicas, wanted) = (
-        topic.partitions[0].replicas.len(),
-        settings.replication_factor.unwrap_or(0).unsigned_abs(),
-    );
+    let replicas = topic.partitions[0].replicas.len();
+    let wanted = settings.replication_factor.unwrap_or(0).unsigned_abs();
     if replicas < usize::from(wanted).min(cluster.metadata().brokers.len()) {
         tracing::warn!(
             topic = name,
@@ -122,10 +121,8 @@ pub(super) async fn check(
 
 /// Makes a topic compacted if it has never had a record. A broker creates it with its defaults when a consumer asks for it.
 async fn adopt(cluster: &Cluster, name: &str) -> bool {
-    let (admin, latest) = (
-        Admin::new(cluster),
-        [(TopicPartition::new(name, 0), OffsetSpec::Latest)].into(),
-    );
+    let admin = Admin::new(cluster);
+    let latest = [(TopicPartition::new(name, 0), OffsetSpec::Latest)].into();
     let end = admin
         .list_offsets(&latest, IsolationLevel::ReadUncommitted)
         .await

@@ -125,9 +125,11 @@ impl Shared {
         records: &[Record],
     ) -> Result<Arc<State>> {
         let appended = async {
-            let (topic, mut last) = (self.settings.topic.name.as_str(), None);
+            let topic = self.settings.topic.name.as_str();
+            let mut last = None;
             for Record { key, value } in records {
-                let (key, value) = (Some(key.as_slice()), value.as_deref());
+                let key = Some(key.as_slice());
+                let value = value.as_deref();
                 let record = producer::Record {
                     topic,
                     partition: Some(0),

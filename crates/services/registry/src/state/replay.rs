@@ -195,7 +195,8 @@ impl State {
         number: i32,
         (value, bytes): (SchemaValue, &[u8]),
     ) -> Result<(), Skipped> {
-        let (id, is_deleted) = (value.id, value.deleted);
+        let id = value.id;
+        let is_deleted = value.deleted;
         let (contract, others) = value.into_parts();
         let schema = match self.with_id(subject::context_of(subject), id).first() {
             Some(known) if known.schema.contract == contract => Arc::clone(&known.schema),
@@ -210,7 +211,8 @@ impl State {
                 let guid = stored
                     .and_then(|hash| hash.try_into().ok())
                     .map_or_else(|| contract.guid(), Guid);
-                let (origin, fingerprints) = (self.changes, OnceLock::new());
+                let origin = self.changes;
+                let fingerprints = OnceLock::new();
                 let is_from_karapace = is_from_karapace(bytes, &contract);
                 Arc::new(Schema {
                     contract,

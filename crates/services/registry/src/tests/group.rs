@@ -21,10 +21,8 @@ const LEADS: &str = "mainstem_registry_leader 1";
 fn followers_forward_and_take_over() {
     let fixture = Fixture::new();
     // This URL is the smaller one.
-    let (first, second) = (
-        fixture.start("host.name=127.0.0.1"),
-        fixture.start("host.name=localhost"),
-    );
+    let first = fixture.start("host.name=127.0.0.1");
+    let second = fixture.start("host.name=localhost");
     let reader = fixture.start("leader.eligibility=false");
     eventually("the first server leads", || {
         first.has_metric(LEADS) && !second.has_metric(LEADS)
@@ -80,10 +78,8 @@ fn a_leader_that_is_removed_in_a_write_gives_it_up_and_joins_again() {
         });
         eventually("the server writes", || is_writing.load(Relaxed));
         fixture.runtime.block_on(async {
-            let (admin, groups) = (
-                Admin::new(&fixture.cluster().await),
-                ["schema-registry".to_owned()],
-            );
+            let admin = Admin::new(&fixture.cluster().await);
+            let groups = ["schema-registry".to_owned()];
             let group = admin
                 .describe_classic_groups(&groups, DescribeGroupsOptions::default())
                 .await

@@ -236,7 +236,8 @@ fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
 #[test]
 fn the_file_that_confluent_ships_is_accepted() {
     let review = |text: &str| Settings::review(&config::parse_properties(text).unwrap());
-    let (secret, class) = ("metadata.encoder.secret", "resource.extension.class");
+    let secret = "metadata.encoder.secret";
+    let class = "resource.extension.class";
     let keys = "io.confluent.dekregistry.DekRegistryResourceExtension";
     let settings = review(&format!(
         "{secret}=REPLACE_ME_WITH_HIGH_ENTROPY_STRING\n{class}={keys}"
@@ -373,7 +374,8 @@ fn a_server_works_without_rights_on_the_copy_of_its_ids() {
 #[test]
 fn an_import_skips_the_ids_that_a_restored_cluster_has_forgotten() {
     let fixture = Fixture::with_records(&[stored("s", 1, 1, record("a"))]);
-    let (server, mode) = (fixture.start(""), json!({ "mode": "IMPORT" }));
+    let server = fixture.start("");
+    let mode = json!({ "mode": "IMPORT" });
     server.check("PUT /mode/restored", mode.clone(), mode);
     let schema = r#"{"type":"fixed","name":"Restored","size":1}"#;
     server.register(

@@ -220,10 +220,8 @@ impl Engine {
         {
             return None;
         }
-        let (stored, running) = (
-            self.queries.get(&query.query_id),
-            self.replacements.get(&query.query_id),
-        );
+        let stored = self.queries.get(&query.query_id);
+        let running = self.replacements.get(&query.query_id);
         if stored.is_some_and(|stored| stored.plan.physical_plan == query.physical_plan) {
             return running.cloned();
         }

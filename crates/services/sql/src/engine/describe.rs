@@ -348,7 +348,8 @@ fn execution_plan(step: &Step) -> String {
 }
 
 fn write_step(text: &mut String, step: &Step, depth: usize) {
-    let (kind, context) = (step.label(), &step.properties().query_context);
+    let kind = step.label();
+    let context = &step.properties().query_context;
     let state = step
         .state()
         .map_or(String::new(), |state| format!(" | state: {state}"));

@@ -66,7 +66,8 @@ impl Engine {
             .pop()
             .ok_or_else(|| Error::new("there is no statement"))?;
         let name = statement.name().to_owned();
-        let (mut action, mut unchanged) = ("create", "already exists");
+        let mut action = "create";
+        let mut unchanged = "already exists";
         if let FunctionStatement::Create { definition, .. } = &mut statement {
             definition.resolve_types(&|kind| self.catalogue.resolved(kind))?;
             wasm::resolve(definition, self.functions.library.as_deref()).map_err(|error| {
@@ -92,10 +93,8 @@ impl Engine {
         }
         let stored = statement.to_string();
         FunctionStatement::parse_stored(&stored)?;
-        let (id, command) = (
-            CommandId::new("function", &name, action),
-            self.command(&stored, session, None),
-        );
+        let id = CommandId::new("function", &name, action);
+        let command = self.command(&stored, session, None);
         Ok(Outcome::Write(Box::new(Write {
             id,
             command,

@@ -250,7 +250,8 @@ struct NewRow<'a> {
 
 impl<'a> NewRow<'a> {
     fn new(source: &'a Source, now_ms: i64) -> Self {
-        let (keys, values) = (source.schema.key().count(), source.schema.value().count());
+        let keys = source.schema.key().count();
+        let values = source.schema.value().count();
         Self {
             source,
             timestamp: now_ms,
@@ -302,7 +303,8 @@ impl RecordWriter {
             name: topic,
             is_key,
         };
-        let (keys, values) = (schema.key_fields(), schema.fields());
+        let keys = schema.key_fields();
+        let values = schema.fields();
         Ok(Self {
             keys: Codec::for_topic(
                 &for_shared_topic(&formats.key_format),

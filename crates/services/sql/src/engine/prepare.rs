@@ -145,7 +145,8 @@ impl Engine {
                 let expected = topics::expected(properties)?;
                 let timeout_ms =
                     self.timeout_ms(*timeout, session, "ksql.assert.topic.default.timeout.ms");
-                let (exists, topic) = (*exists, topic.clone());
+                let exists = *exists;
+                let topic = topic.clone();
                 Ok(Outcome::External(ExternalRequest::AssertTopic {
                     exists,
                     topic,
@@ -163,7 +164,8 @@ impl Engine {
                 let id = id.map_err(|_| Error::new("the id of a schema is an INTEGER"))?;
                 let timeout_ms =
                     self.timeout_ms(*timeout, session, "ksql.assert.schema.default.timeout.ms");
-                let (exists, subject) = (*exists, subject.clone());
+                let exists = *exists;
+                let subject = subject.clone();
                 Ok(Outcome::External(ExternalRequest::AssertSchema {
                     exists,
                     subject,
@@ -245,7 +247,8 @@ impl Engine {
         session: &Session,
         topics: &Topics,
     ) -> std::result::Result<Outcome, StatementError> {
-        let (statement, text) = (&parsed.statement, parsed.text.as_str());
+        let statement = &parsed.statement;
+        let text = parsed.text.as_str();
         let settings = self.settings_for(session);
         let Some(mut plan) = self.planner(&settings).plan(parsed, self.next_number)? else {
             return Ok(Outcome::Response(Response::Warning(unchanged(statement))));

@@ -329,10 +329,8 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
             let given = keys
                 .iter()
                 .filter(|key| limits.iter().any(|(name, _)| name == *key));
-            let (given, keys) = (
-                given.map(|key| quoted(key)).collect::<Vec<_>>().join(", "),
-                key_columns(source),
-            );
+            let given = given.map(|key| quoted(key)).collect::<Vec<_>>().join(", ");
+            let keys = key_columns(source);
             return Err(Error::new(format!(
                 "Multi-column sources must specify every key in the WHERE clause. Specified: [{given}] Expected: [{keys}]. \
                  {advice}"
@@ -424,7 +422,8 @@ fn disjuncts(condition: &Expression) -> Option<Vec<Vec<&Expression>>> {
     else {
         return Some(vec![vec![condition]]);
     };
-    let (mut left, right) = (disjuncts(left)?, disjuncts(right)?);
+    let mut left = disjuncts(left)?;
+    let right = disjuncts(right)?;
     if *or {
         left.extend(right);
         return (left.len() <= MAX_DISJUNCTS).then_some(left);

@@ -430,7 +430,9 @@ pub(crate) fn connect_tls(settings: &Settings) -> Result<(client::Tls, Vec<Notic
 }
 
 fn review(origin: Origin, settings: &Settings) -> Result<Vec<Notice>, Refusals> {
-    let (mut notices, mut refusals, mut obeyed) = (Vec::new(), Vec::new(), Settings::new());
+    let mut notices = Vec::new();
+    let mut refusals = Vec::new();
+    let mut obeyed = Settings::new();
     for (key, value) in settings {
         match judge(origin, key, value, settings) {
             Verdict::Obeyed => drop(obeyed.insert(key.clone(), value.clone())),

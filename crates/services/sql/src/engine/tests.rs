@@ -657,14 +657,12 @@ fn keys_of_data_format_2_keep_their_bytes() {
             name: it.name.clone(),
             kind: it.kind.clone(),
         };
-        let (formats, topic) = (
-            &source.formats,
-            Topic {
-                registry: Some(&registry),
-                name,
-                is_key: true,
-            },
-        );
+        let formats = &source.formats;
+        let topic = Topic {
+            registry: Some(&registry),
+            name,
+            is_key: true,
+        };
         let columns = source.schema.key().map(field).collect();
         let codec =
             Codec::for_topic(&formats.key_format, &formats.key_features, columns, topic).unwrap();
@@ -767,7 +765,8 @@ fn properties_without_effect_are_warnings() {
 
 /// Returns a server that has read the commands of some statements, with one part of their JSON replaced.
 fn replayed_with(statements: &str, present: &str, earlier: &str) -> Server {
-    let (mut writer, mut reader) = (Server::default(), Server::default());
+    let mut writer = Server::default();
+    let mut reader = Server::default();
     writer.ok(statements);
     for (key, value) in writer.log {
         reader.receive(

@@ -55,7 +55,8 @@ pub(super) fn needed(
         return Ok(None);
     }
     let missing = || {
-        let (keyword, source) = (kind.to_string(), &create.source_name);
+        let keyword = kind.to_string();
+        let source = &create.source_name;
         Error::new(format!(
             "Topic '{name}' does not exist. If you want to create a new topic for the stream/table please re-run the \
              statement providing the required 'PARTITIONS' configuration in the WITH clause (and optionally 'REPLICAS'). \

@@ -19,7 +19,8 @@ impl Engine {
                 .map(|(name, query)| (name.to_owned(), query.to_string()));
             return Ok(Outcome::Response(Response::Views(views.collect())));
         };
-        let (mut catalogue, settings) = (self.catalogue.clone(), self.settings_for(session));
+        let mut catalogue = self.catalogue.clone();
+        let settings = self.settings_for(session);
         let has_changed = catalogue.apply_view(statement)?;
         let (action, state) = if catalogue.view(name).is_some() {
             ("create", "already exists")
@@ -32,10 +33,8 @@ impl Engine {
                 quoted(name)
             ))));
         }
-        let (before, mut changed) = (
-            self.planner(&settings),
-            Vec::from_iter(catalogue.view(name).map(|query| (name, query))),
-        );
+        let before = self.planner(&settings);
+        let mut changed = Vec::from_iter(catalogue.view(name).map(|query| (name, query)));
         let mut checked = 0;
         while let Some(&(view, query)) = changed.get(checked) {
             Planner {
@@ -60,10 +59,8 @@ impl Engine {
             }
             checked += 1;
         }
-        let (id, command) = (
-            CommandId::new("view", &quoted(name), action),
-            self.command(text, session, None),
-        );
+        let id = CommandId::new("view", &quoted(name), action);
+        let command = self.command(text, session, None);
         Ok(Outcome::Write(Box::new(Write {
             id,
             command,

@@ -84,7 +84,9 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
         .into_iter()
         .map(|piece| (piece, piece.to_owned()))
         .chain(last);
-    let (mut checked, mut start, mut adhoc_queries) = (Vec::new(), 0, 0);
+    let mut checked = Vec::new();
+    let mut start = 0;
+    let mut adhoc_queries = 0;
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
         match judge(&statement, dry_run) {

@@ -164,7 +164,8 @@ async fn each_row_of_a_push_query_ends_its_line() {
         .await
         .unwrap();
     let mut line = async || response.line().await.unwrap().unwrap();
-    let (header, row) = (line().await, line().await);
+    let header = line().await;
+    let row = line().await;
     assert_eq!(row, r#"{"row":{"columns":[1]}},"#);
     let id =
         serde_json::from_str::<Value>(header.trim_matches(['[', ','])).unwrap()["header"]["queryId"].take();

@@ -164,7 +164,8 @@ impl Server {
 
     /// Returns the streams and tables that the caller may see, with their columns.
     pub(crate) async fn visible_names(&self) -> Result<Vec<SourceNames>, Failure> {
-        let (engine, mut names) = (self.engine(), self.names());
+        let engine = self.engine();
+        let mut names = self.names();
         let right = |source: &SourceNames| {
             rights::on_source(&engine, Operation::Describe, &source.name)
                 .unwrap_or_else(|| Operation::Describe.on_cluster())

@@ -199,7 +199,8 @@ impl Queries for Applications {
 
     fn start(&self, plan: &Arc<QueryPlan>, settings: Settings) {
         let (target, targets) = watch::channel(TargetState::Run);
-        let (shared, mut running) = (Arc::clone(&self.shared), self.running());
+        let shared = Arc::clone(&self.shared);
+        let mut running = self.running();
         running.retain(|_, entry| entry.target.is_some() || !entry.task.is_finished());
         shared.query_ids.lock().insert(plan.query_id.clone());
         // An earlier query with this id ends first. Its state stays for this one, unless it was stopped.

@@ -82,7 +82,8 @@ impl Server {
         };
         let deadline = Instant::now() + limit;
         loop {
-            let (registry, name) = (Arc::clone(registry), subject.map(str::to_owned));
+            let registry = Arc::clone(registry);
+            let name = subject.map(str::to_owned);
             let found = self
                 .with_registry(move || has_schema(&*registry, name.as_deref(), id))
                 .await?;

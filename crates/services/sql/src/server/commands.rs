@@ -94,7 +94,8 @@ impl Server {
     async fn start_headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
         let server = Self::new(parts, None).await;
         server.change(|engine| engine.is_headless = true);
-        let (cluster, deadline) = (&*server.0.parts.cluster, Instant::now() + BROKERS_TIMEOUT);
+        let cluster = &*server.0.parts.cluster;
+        let deadline = Instant::now() + BROKERS_TIMEOUT;
         Box::pin(server.set_up_processing_log()).await;
         let mut session = Session::default();
         for piece in complete(statements)? {
@@ -188,7 +189,8 @@ impl Server {
         while let Some(read) = reader.recv().await {
             match read {
                 Ok(Read::Record(TopicRecord { record, .. })) => {
-                    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+                    let key = record.key.as_deref();
+                    let value = record.value.as_deref();
                     let is_ready = self.is_ready();
                     let before = is_ready.then(|| self.engine().catalogue().clone());
                     let actions = self.change(|engine| engine.apply(record.offset, key, value));

@@ -120,10 +120,8 @@ impl Worker {
             }
             Statement::Describe(Description::Connector(name)) => {
                 let path = format!("/connectors/{}", percent_encode(name));
-                let (info, status) = (
-                    self.get(&path).await?,
-                    self.get(&format!("{path}/status")).await?,
-                );
+                let info = self.get(&path).await?;
+                let status = self.get(&format!("{path}/status")).await?;
                 // A worker can have topic tracking turned off.
                 let topics = self
                     .get(&format!("{path}/topics"))

@@ -90,12 +90,12 @@ async fn write_tombstones(
     if places.is_empty() {
         return Ok(());
     }
-    let (producer, mut deliveries) = (
-        Producer::new(client, producer::Config::default()),
-        Vec::new(),
-    );
+    let producer = Producer::new(client, producer::Config::default());
+    let mut deliveries = Vec::new();
     for (partition, key) in places {
-        let (partition, timestamp, key) = (Some(*partition), Some(timestamp), Some(&**key));
+        let partition = Some(*partition);
+        let timestamp = Some(timestamp);
+        let key = Some(&**key);
         let record = producer::Record {
             topic,
             partition,

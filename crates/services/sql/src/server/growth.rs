@@ -27,7 +27,8 @@ pub(super) fn has_large_results(plan: &Step) -> bool {
 
 /// Estimates how many times as large as its record a value can be.
 fn growth(expression: &Expression) -> usize {
-    let (mut sum, mut largest) = (0_usize, 0);
+    let mut sum = 0_usize;
+    let mut largest = 0;
     expression.children(&mut |child| {
         let growth = growth(child);
         (sum, largest) = (sum.saturating_add(growth), largest.max(growth));

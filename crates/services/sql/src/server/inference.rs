@@ -117,7 +117,8 @@ impl Server {
         query: &Query,
         session: &Session,
     ) -> Result<Option<(Arc<Engine>, Session)>, Failure> {
-        let (engine, topics) = (self.engine(), self.0.parts.cluster.topics().await?);
+        let engine = self.engine();
+        let topics = self.0.parts.cluster.topics().await?;
         let declarations = self.infer(unknown_sources(query, &engine), &topics).await?;
         if declarations.0.is_empty() {
             return Ok(None);
@@ -144,7 +145,9 @@ impl Server {
         topic: &str,
         topics: &Topics,
     ) -> Result<Option<Arc<Source>>, Failure> {
-        let (engine, names, topics) = (self.engine(), [topic.to_owned()], topics.clone());
+        let engine = self.engine();
+        let names = [topic.to_owned()];
+        let topics = topics.clone();
         let declarations = self.infer(names.to_vec(), &topics).await?;
         if declarations.0.is_empty() {
             return Ok(None);
@@ -174,7 +177,9 @@ impl Server {
         if !pieces.iter().any(has_select) {
             return Ok(Declarations::default());
         }
-        let (engine, mut names, mut created) = (self.engine(), Vec::new(), Vec::new());
+        let engine = self.engine();
+        let mut names = Vec::new();
+        let mut created = Vec::new();
         for parsed in pieces
             .iter()
             .filter_map(|piece| read(&engine, piece, session).ok())
@@ -220,11 +225,9 @@ impl Server {
                     "the records of the topic '{topic}' did not arrive in time"
                 ))
             })??;
-            let (stream, topic, registry) = (
-                name.clone(),
-                topic.clone(),
-                self.0.parts.host.registry.clone(),
-            );
+            let stream = name.clone();
+            let topic = topic.clone();
+            let registry = self.0.parts.host.registry.clone();
             let declare = move || declaration::of(&stream, &topic, &sample, registry.as_ref());
             found.insert(name, self.compute(declare).await?);
         }
@@ -233,8 +236,9 @@ impl Server {
 
     /// Reads the first and the last records of a topic.
     async fn sample(&self, topic: &str) -> Result<Vec<InputRecord>, ClusterError> {
-        let (cluster, mut first, mut last) =
-            (&self.0.parts.cluster, Sample::default(), Sample::default());
+        let cluster = &self.0.parts.cluster;
+        let mut first = Sample::default();
+        let mut last = Sample::default();
         let mut reader = cluster.read(vec![topic.to_owned()], StartAt::Beginning);
         while !first.is_full() {
             let Some(Read::Record(next)) = reader.recv().await.transpose()? else {

@@ -203,12 +203,10 @@ impl MemoryCluster {
 impl Queries for MemoryCluster {
     fn start(&self, query: &Arc<QueryPlan>, settings: BTreeMap<String, String>) {
         // The caller of a write runs the queries, so they cannot wait.
-        let (observer, wait) = (
-            Observer::new(&query.query_id, &self.0.host),
-            RegistryWait::new(|_| false, drop),
-        );
-        let (application_id, aggregate_options) =
-            (query.query_id.clone(), aggregate_options(&settings));
+        let observer = Observer::new(&query.query_id, &self.0.host);
+        let wait = RegistryWait::new(|_| false, drop);
+        let application_id = query.query_id.clone();
+        let aggregate_options = aggregate_options(&settings);
         let layout = Layout {
             application_id,
             aggregate_options,
@@ -309,7 +307,8 @@ impl Cluster for MemoryCluster {
             key,
             value,
         } = record;
-        let (key, value) = (key.map(Into::into), value.map(Into::into));
+        let key = key.map(Into::into);
+        let value = value.map(Into::into);
         let written = self.append(
             &topic,
             InputRecord {

@@ -53,7 +53,8 @@ impl Timing {
 
 impl Drop for Timing {
     fn drop(&mut self) {
-        let (took, mut queries) = (self.began.elapsed(), self.queries.lock());
+        let took = self.began.elapsed();
+        let mut queries = self.queries.lock();
         queries.failed += u64::from(!self.has_succeeded);
         queries.time += took;
         for (count, bound) in queries.buckets.iter_mut().zip(BUCKETS) {
@@ -109,16 +110,13 @@ impl Server {
 
     /// Writes ksqlDB's metrics, as the usual rules of the JMX exporter spell them.
     fn encode_as_ksqldb(&self, page: &mut Encoder) {
-        let (service, instances, rates) = (
-            self.setting("ksql.service.id"),
-            self.instances(),
-            self.row_rates(),
-        );
-        let (transient, engine) = (self.0.selects.count(), self.engine());
-        let (cluster, persistent) = (
-            ("ksql_cluster", service.as_deref().unwrap_or_default()),
-            engine.queries().count(),
-        );
+        let service = self.setting("ksql.service.id");
+        let instances = self.instances();
+        let rates = self.row_rates();
+        let transient = self.0.selects.count();
+        let engine = self.engine();
+        let cluster = ("ksql_cluster", service.as_deref().unwrap_or_default());
+        let persistent = engine.queries().count();
         let with = |status| {
             instances
                 .iter()
@@ -199,13 +197,12 @@ impl Server {
 
     /// Returns the records that each query has recently read and written in a second.
     fn row_rates(&self) -> Vec<[f64; 2]> {
-        let (engine, applications, now) = (
-            self.engine(),
-            self.0.parts.queries.applications(),
-            Instant::now(),
-        );
+        let engine = self.engine();
+        let applications = self.0.parts.queries.applications();
+        let now = Instant::now();
         let mut recent = self.0.metrics.recent_rows.lock();
-        let (mut earlier, mut rates) = (std::mem::take(&mut *recent), Vec::new());
+        let mut earlier = std::mem::take(&mut *recent);
+        let mut rates = Vec::new();
         for (id, observer) in engine
             .queries()
             .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
@@ -307,7 +304,8 @@ fn histogram(pulls: &PullQueries) -> String {
         format!("{name}_bucket{{le=\"{bound}\"}} {count}\n")
     };
     let buckets: String = pulls.buckets.iter().zip(BUCKETS).map(bucket).collect();
-    let (sum, count) = (pulls.time.as_secs_f64(), pulls.buckets[BUCKETS.len() - 1]);
+    let sum = pulls.time.as_secs_f64();
+    let count = pulls.buckets[BUCKETS.len() - 1];
     format!(
         "# HELP {name} How long pull queries have taken.\n# TYPE {name} histogram\n{buckets}{name}_sum {sum}\n{name}_count {count}\n"
     )

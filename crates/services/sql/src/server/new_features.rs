@@ -48,10 +48,8 @@ impl Server {
                 .map(|table| table.topics())
                 .unwrap_or_default()
             {
-                let (resource, history) = (
-                    [Resource::Topic(topic.into())],
-                    join.retention_ms.unwrap_or(i64::MAX),
-                );
+                let resource = [Resource::Topic(topic.into())];
+                let history = join.retention_ms.unwrap_or(i64::MAX);
                 let described = Admin::new(client)
                     .describe_configs(&resource, &DescribeConfigsOptions::default())
                     .await;
@@ -138,23 +136,22 @@ mod tests {
 
     #[test]
     fn a_retention_that_deletes_results_is_a_warning() {
-        let (mut engine, topics) = (
-            Engine::default(),
-            [(
-                "a".to_owned(),
-                TopicInfo {
-                    partitions: 1,
-                    replicas: 1,
-                },
-            )]
-            .into(),
-        );
+        let mut engine = Engine::default();
+        let topics = [(
+            "a".to_owned(),
+            TopicInfo {
+                partitions: 1,
+                replicas: 1,
+            },
+        )]
+        .into();
         let top = "AS SELECT x, ROW_NUMBER() OVER (ORDER BY x) AS n FROM a QUALIFY n < 3";
         let statements = format!(
             "CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON'); CREATE TABLE b {top};
              SET 'mainstem.sql.state.retention.ms'='5'; CREATE TABLE c {top};"
         );
-        let (mut session, mut warnings) = (Session::default(), Vec::new());
+        let mut session = Session::default();
+        let mut warnings = Vec::new();
         for parsed in parse(&statements).unwrap() {
             if let Outcome::Write(write) =
                 engine.prepare(&parsed, &mut session, &topics, 0).unwrap()
@@ -168,17 +165,15 @@ mod tests {
 
     #[test]
     fn commands_name_what_an_earlier_release_lacks() {
-        let (mut engine, topics) = (
-            Engine::default(),
-            [(
-                "a".to_owned(),
-                TopicInfo {
-                    partitions: 1,
-                    replicas: 1,
-                },
-            )]
-            .into(),
-        );
+        let mut engine = Engine::default();
+        let topics = [(
+            "a".to_owned(),
+            TopicInfo {
+                partitions: 1,
+                replicas: 1,
+            },
+        )]
+        .into();
         for (statement, feature) in [
             (
                 "CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON');",

@@ -77,7 +77,8 @@ impl Observer {
 
     /// Returns the host for a topology of the query.
     pub(super) fn host(self: &Arc<Self>, wait: &Arc<RegistryWait>) -> Arc<Host> {
-        let (clock, observer) = (Arc::clone(&self.host), Arc::clone(self));
+        let clock = Arc::clone(&self.host);
+        let observer = Arc::clone(self);
         let log = move |entry| {
             let LogEntry { message, cause } = if observer.hides_values {
                 without_values(&entry)
@@ -121,7 +122,8 @@ impl Observer {
         let sources = rules.source_topics.clone();
         let needs_records = rules.dead_letter_topic.is_some()
             || self.log.as_ref().is_some_and(|log| log.includes_rows);
-        let (observer, wait) = (Arc::clone(self), Arc::clone(wait));
+        let observer = Arc::clone(self);
+        let wait = Arc::clone(wait);
         let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
             let Some(problem) = problem.filter(|_| wait.failure().is_none()) else {
                 return Decision::Fail;
@@ -147,7 +149,8 @@ impl Observer {
                 .fetch_or(matches!(decision, Decision::Fail), Ordering::Relaxed);
             decision
         };
-        let (decide_late, counted_sources) = (decide.clone(), sources.clone());
+        let decide_late = decide.clone();
+        let counted_sources = sources.clone();
         let policy = ErrorPolicy::new(move |failed| decide(problem(failed, &sources), failed))
             .on_late(move |late| decide_late(Some(Problem::Late), late))
             .count_as(move |failed| match problem(failed, &counted_sources) {
@@ -253,10 +256,8 @@ impl Observer {
 
     /// Notes in the processing log that the query has stopped.
     pub(super) fn report_failure(&self, cause: &str) {
-        let (message, cause) = (
-            "The query has failed, and restarts".to_owned(),
-            self.loggable(cause).to_owned(),
-        );
+        let message = "The query has failed, and restarts".to_owned();
+        let cause = self.loggable(cause).to_owned();
         if let Some(log) = &self.log {
             log.add(
                 &self.id,

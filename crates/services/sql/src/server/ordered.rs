@@ -215,7 +215,8 @@ impl Feed {
             .enumerate()
             .map(|(number, it)| (it.at.clone(), number))
             .collect();
-        let (mut sent_bytes, mut has_ended) = (0, false);
+        let mut sent_bytes = 0;
+        let mut has_ended = false;
         loop {
             let mut may_go_on = !self
                 .merge

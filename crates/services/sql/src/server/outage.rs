@@ -86,7 +86,8 @@ impl RegistryWait {
         if let Some(failure) = self.failure() {
             return Err(Error::Setting(failure));
         }
-        let (began, mut backoff) = (Instant::now(), FIRST_BACKOFF);
+        let began = Instant::now();
+        let mut backoff = FIRST_BACKOFF;
         loop {
             let error = match blocking(call) {
                 Err(error) if !is_final(&error) => error,

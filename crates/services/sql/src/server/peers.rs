@@ -176,12 +176,11 @@ impl Server {
 }
 
 fn host_status(is_alive: bool, now_ms: i64, instances: &[std::sync::Arc<Instance>]) -> Value {
-    let (mut queries, mut lags) = (Map::new(), Map::new());
+    let mut queries = Map::new();
+    let mut lags = Map::new();
     for instance in instances {
-        let (active, standbys) = (
-            instance.handle.active_tasks(),
-            instance.handle.standby_tasks(),
-        );
+        let active = instance.handle.active_tasks();
+        let standbys = instance.handle.standby_tasks();
         let (active_stores, active_partitions) = holdings(instance, &active);
         let (stores, partitions) = holdings(
             instance,
@@ -216,7 +215,8 @@ fn host_status(is_alive: bool, now_ms: i64, instances: &[std::sync::Arc<Instance
 
 /// Returns the names of the stores of some tasks, and the partitions that they read.
 fn holdings(instance: &Instance, tasks: &[TaskId]) -> (BTreeSet<String>, Vec<Value>) {
-    let (mut stores, mut partitions) = (BTreeSet::new(), Vec::new());
+    let mut stores = BTreeSet::new();
+    let mut partitions = Vec::new();
     let prefix = format!("{}-", instance.application_id);
     for task in tasks {
         for part in instance

@@ -37,10 +37,8 @@ impl Server {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
-            let (security, address) = (
-                self.open_security().map_err(io::Error::other)?,
-                listener.local_addr()?,
-            );
+            let security = self.open_security().map_err(io::Error::other)?;
+            let address = listener.local_addr()?;
             security.check(address).map_err(io::Error::other)?;
             security.report(PORT, address);
             let clients = Arc::new(Clients::new(self.clone()));

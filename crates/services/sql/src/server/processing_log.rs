@@ -165,7 +165,8 @@ impl ProcessingLog {
 
 fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value {
     let cut = |text: &str| text[..text.floor_char_boundary(MAX_FIELD_BYTES)].to_owned();
-    let (message, cause) = (cut(&entry.message), [cut(&entry.cause)]);
+    let message = cut(&entry.message);
+    let cause = [cut(&entry.cause)];
     let record = entry
         .record
         .as_ref()
@@ -214,7 +215,8 @@ struct Writer {
 
 impl Writer {
     async fn run(self, mut queue: mpsc::UnboundedReceiver<(Insertion, OwnedSemaphorePermit)>) {
-        let (mut entries, mut has_topic) = (Vec::new(), false);
+        let mut entries = Vec::new();
+        let mut has_topic = false;
         while queue.recv_many(&mut entries, CONCURRENT_WRITES).await > 0 {
             let (records, _room): (Vec<_>, Vec<_>) = entries.drain(..).unzip();
             let count = records.len();
@@ -304,7 +306,8 @@ impl Server {
         if log.topic_creation != Creation::Never {
             self.0.parts.cluster.create_topic(&log.topic).await?;
         }
-        let (name, topic) = (quoted(&log.stream), log.topic.name.replace('\'', "''"));
+        let name = quoted(&log.stream);
+        let topic = log.topic.name.replace('\'', "''");
         let statement = format!(
             "CREATE STREAM IF NOT EXISTS {name} ({COLUMNS}) WITH (KAFKA_TOPIC='{topic}', KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON');"
         );

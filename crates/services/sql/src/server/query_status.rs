@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 impl Server {
     /// Returns the field `queries` of this server's entry in `/clusterStatus`.
     pub(super) fn own_queries(&self) -> Value {
-        let (mut queries, applications) = (Map::new(), self.0.parts.queries.applications());
+        let mut queries = Map::new();
+        let applications = self.0.parts.queries.applications();
         for (id, query) in self.engine().queries() {
             let mut entry = json!({ "state": query.state.name() });
             if let Some(observer) = applications.and_then(|all| all.observer(id)) {
@@ -72,7 +73,8 @@ fn merge(
     state: &mut QueryState,
     error: &mut Option<String>,
 ) -> QueryStatus {
-    let (mut status, mut of_tasks) = (QueryStatus::default(), BTreeMap::new());
+    let mut status = QueryStatus::default();
+    let mut of_tasks = BTreeMap::new();
     for (host, entry) in hosts.as_object().into_iter().flatten() {
         let query = &entry["queries"][id];
         let states = [QueryState::Running, QueryState::Paused, QueryState::Error];
@@ -142,7 +144,8 @@ mod tests {
         let host = |state: &str| json!({ "queries": { "Q": { "state": state, "error": "full", "recordErrors": { "late": 2 } } } });
         let hosts =
             json!({ "a": host("RUNNING"), "b": host("ERROR"), "c": { "hostAlive": false } });
-        let (mut state, mut error) = (QueryState::Running, None);
+        let mut state = QueryState::Running;
+        let mut error = None;
         let status = merge(&hosts, "Q", &mut state, &mut error);
         assert_eq!(
             (state, error.as_deref()),

@@ -59,7 +59,8 @@ impl WindowTopics {
 
     /// Leaves out a sink that is not the query's own, and lifts limits. Returns a notice if the sink is not trimmed.
     pub(super) async fn prepare(&mut self, admin: &Admin, origin: SinkOrigin) -> Option<String> {
-        let (mut lifted, mut notice) = (self.topics.clone(), None);
+        let mut lifted = self.topics.clone();
+        let mut notice = None;
         if let Some(sink) = self.sink.clone() {
             let may_lift = origin == SinkOrigin::Unknown
                 && self
@@ -195,7 +196,8 @@ fn has(policy: &ConfigEntry, word: &str) -> bool {
 
 /// Removes the old windows of queries. A window that waits for a watermark is not old, however far others are ahead.
 pub(super) async fn remove_closed(admin: &Admin, queries: Vec<WindowTopics>) -> Result<(), Error> {
-    let (mut topics, mut watermarks) = (BTreeMap::new(), BTreeMap::new());
+    let mut topics = BTreeMap::new();
+    let mut watermarks = BTreeMap::new();
     for mut query in queries {
         if let Some(sink) = &query.sink
             && let Err(reason) = query.check_trimming(sink).await
@@ -375,7 +377,8 @@ mod tests {
         let client = client::Cluster::connect(broker.address().to_string())
             .await
             .unwrap();
-        let (cluster, admin) = (KafkaCluster::new(client.clone()), Admin::new(&client));
+        let cluster = KafkaCluster::new(client.clone());
+        let admin = Admin::new(&client);
         let owners = web::Owners::new(client.config().bootstrap.clone(), None, None);
         for (name, origin, policy, owner, expected) in [
             (

@@ -167,7 +167,8 @@ impl Runner {
         record: InputRecord,
         now_ms: i64,
     ) -> Result<Vec<OutputRecord>, Error> {
-        let (mut outputs, mut results) = (VecDeque::new(), Vec::new());
+        let mut outputs = VecDeque::new();
+        let mut results = Vec::new();
         self.offer(at, &record, now_ms, &mut outputs)?;
         self.settle(outputs, now_ms, &mut results)?;
         self.since_commit = self.since_commit.wrapping_add(1);

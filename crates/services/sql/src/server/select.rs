@@ -101,7 +101,8 @@ impl Selects {
         sender: mpsc::Sender<Item>,
         query: super::BoxFuture<'static, ()>,
     ) {
-        let (selects, own) = (self.clone(), id.clone());
+        let selects = self.clone();
+        let own = id.clone();
         // Registered before it runs, so that it cannot end before it is known.
         let mut known = self.0.lock();
         let task = runtime.spawn(async move {
@@ -203,10 +204,8 @@ impl Server {
             None,
         )
         .await?;
-        let (id, (sender, items)) = (
-            self.new_id("print", &print.topic),
-            mpsc::channel(MAX_BUFFERED_ROWS),
-        );
+        let id = self.new_id("print", &print.topic);
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let printing = print::run(
             reader,
             print,
@@ -229,10 +228,8 @@ impl Server {
 
     /// Gives the rows of an ad-hoc query an id, so that it can be closed like any other.
     pub(super) fn forward_rows(&self, schema: Schema, mut source: mpsc::Receiver<Item>) -> Rows {
-        let (id, (sender, items)) = (
-            self.new_id(PULL_QUERY, "adhoc"),
-            mpsc::channel(MAX_BUFFERED_ROWS),
-        );
+        let id = self.new_id(PULL_QUERY, "adhoc");
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let target = sender.clone();
         let forward = async move {
             while let Some(item) = source.recv().await {

@@ -24,9 +24,8 @@ pub(super) struct Services {
 
 impl Services {
     pub(super) async fn start(parts: &Parts, engine: &Engine) -> Self {
-        let (service, setting) = (service_id(parts), |name| {
-            find_setting(&parts.settings, name)
-        });
+        let service = service_id(parts);
+        let setting = |name| find_setting(&parts.settings, name);
         let location = match (setting("state.dir"), parts.cluster.client()) {
             (Some(directory), _) => Location::Configured(directory.into()),
             (None, Some(_)) => Location::Default,

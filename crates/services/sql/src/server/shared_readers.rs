@@ -53,7 +53,8 @@ impl SharedReaders {
         .await?;
         let (sender, receiver) = broadcast::channel(MAX_LAG);
         lock().insert(topic.to_owned(), sender.clone());
-        let (readers, topic) = (Arc::clone(&self.readers), topic.to_owned());
+        let readers = Arc::clone(&self.readers);
+        let topic = topic.to_owned();
         tokio::spawn(async move {
             while let Some(read) = reader.recv().await {
                 let shared = match read {

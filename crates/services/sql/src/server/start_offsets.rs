@@ -28,7 +28,8 @@ impl Server {
             // CREATE OR REPLACE continues a query, which may not have committed yet.
             engine.settings_of(&query.query_id).remove(START_OFFSETS)
         } else if starts_at_latest(&engine.settings_for(session).0) == Some(true) {
-            let (tables, mut ends) = (query.physical_plan.table_topics(), Offsets::new());
+            let tables = query.physical_plan.table_topics();
+            let mut ends = Offsets::new();
             for topic in query
                 .physical_plan
                 .topics()

@@ -104,7 +104,9 @@ impl Server {
         session: &mut Session,
         topics: Topics,
     ) -> Result<Result<Outcome, StatementError>, Failure> {
-        let (engine, mut own, now) = (self.engine(), session.clone(), self.now());
+        let engine = self.engine();
+        let mut own = session.clone();
+        let now = self.now();
         if !self.1.is_unrestricted() {
             self.require(rights::before_preparing(&engine, &parsed.statement))
                 .await?;
@@ -292,8 +294,8 @@ impl Server {
                         write.created(),
                         self.0.parts.host.registry.clone(),
                     ) {
-                        let (columns, formats) =
-                            (statement.columns.clone(), created.formats.clone());
+                        let columns = statement.columns.clone();
+                        let formats = created.formats.clone();
                         warnings.extend(
                             self.with_registry(move || {
                                 message_notices(&columns, &formats, &registry)
@@ -492,11 +494,9 @@ impl Server {
             return Err(Failure::bad_request(message));
         }
         check_topic(&source.topic).map_err(Failure::bad_request)?;
-        let (row, now, registry) = (
-            row.to_owned(),
-            self.now(),
-            self.0.parts.host.registry.clone(),
-        );
+        let row = row.to_owned();
+        let now = self.now();
+        let registry = self.0.parts.host.registry.clone();
         let record = move || row_from_json(&source, &row, now, registry.as_ref());
         let record = self.with_registry(record).await?;
         let record = record.map_err(|error| Failure::bad_request(error.message))?;

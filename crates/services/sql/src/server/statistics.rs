@@ -74,10 +74,8 @@ impl Server {
                 .filter_map(|query| applications?.observer(&query.id))
                 .collect()
         };
-        let (readers, writers) = (
-            observers(&description.readers),
-            observers(&description.writers),
-        );
+        let readers = observers(&description.readers);
+        let writers = observers(&description.writers);
         let topic = description.source.topic.as_str();
         let sum = |name, observers: &[Arc<Observer>], tally: &dyn Fn(&Observer) -> Arc<Tally>| {
             let tallies: Vec<_> = observers.iter().map(|observer| tally(observer)).collect();

@@ -106,7 +106,8 @@ impl Storage {
 
     /// Frees the name of a namespace at once, and deletes its content in the background.
     pub(super) fn remove(&self, name: &str) {
-        let (name, mut opened) = (self.full_name(name), self.opened.lock());
+        let name = self.full_name(name);
+        let mut opened = self.opened.lock();
         let Some(state) = opened.state.clone() else {
             opened.wanted.as_mut().map(|wanted| wanted.remove(&name));
             return;

@@ -173,10 +173,8 @@ impl StoreRead {
             .queries()
             .with_timeout(Duration::ZERO)
             .with_transport(Arc::new(peers));
-        let (store, spans) = (
-            queries.raw_store(table.store())?,
-            keys.spans(&|key| table.key_bytes(key)).into(),
-        );
+        let store = queries.raw_store(table.store())?;
+        let spans = keys.spans(&|key| table.key_bytes(key)).into();
         let table = Arc::clone(table);
         let mut read = Self {
             table,

@@ -78,10 +78,8 @@ impl Takeover {
 
     /// Returns whether the last run has not fitted the partitions of its sources. The next start deals with that.
     pub(super) async fn wants_restart(&mut self, admin: &Admin) -> bool {
-        let (unused, partitions) = (
-            std::mem::take(&mut self.unused_topics),
-            std::mem::take(&mut self.partitions),
-        );
+        let unused = std::mem::take(&mut self.unused_topics);
+        let partitions = std::mem::take(&mut self.partitions);
         let is_new = |topic: &Arc<client::Topic>| {
             unused.iter().any(|name| **name == *topic.name)
                 || partitions
@@ -287,11 +285,9 @@ impl Start<'_> {
         let samples =
             samples::of_changelogs(self.admin, &self.layout, &self.build()?.1.changelogs).await?;
         loop {
-            let (changelogs, layout, samples) = (
-                self.build()?.1.changelogs,
-                self.layout.clone(),
-                Arc::clone(&samples),
-            );
+            let changelogs = self.build()?.1.changelogs;
+            let layout = self.layout.clone();
+            let samples = Arc::clone(&samples);
             match blocking(move || samples::examine(&changelogs, &layout, &samples)).await?? {
                 Finding::Released if self.layout.naming != Naming::Released => {
                     self.layout.naming = Naming::Released;
@@ -322,7 +318,8 @@ impl Start<'_> {
             return Ok(false);
         }
         // A server creates all topics before it commits, so they are listed after the offsets.
-        let (topics, prefix) = (self.admin.list_topics().await?, format!("{id}-"));
+        let topics = self.admin.list_topics().await?;
+        let prefix = format!("{id}-");
         Ok(!topics
             .iter()
             .any(|it| it.name.starts_with(&prefix) && it.name.ends_with("-ForeignJoin-changelog")))
@@ -419,7 +416,8 @@ impl Start<'_> {
         {
             return Ok(());
         }
-        let (mut offsets, streams) = (self.offsets(old).await?, self.stream_topics());
+        let mut offsets = self.offsets(old).await?;
+        let streams = self.stream_topics();
         offsets.retain(|at, _| streams.contains(&&*at.topic));
         self.commit(new, &offsets).await
     }

@@ -84,7 +84,8 @@ impl Server {
 
     /// The rows of a query that ends by itself.
     async fn rows(&self, query: &str) -> Vec<Vec<Data>> {
-        let (mut rows, mut found) = (self.ask(query).await, Vec::new());
+        let mut rows = self.ask(query).await;
+        let mut found = Vec::new();
         while let Some(item) = rows.items.recv().await {
             match item {
                 Item::Row(ResultRow { columns, .. }) => found.push(columns),
@@ -610,7 +611,8 @@ async fn print_reads_records_whose_schemas_are_registered() {
     .await
     .unwrap();
     for format in ["AVRO", "PROTOBUF", "JSON_SR"] {
-        let (name, topic) = (format!("of_{format}"), format!("topic_{format}"));
+        let name = format!("of_{format}");
+        let topic = format!("topic_{format}");
         let columns = "(k STRING KEY, n INT, d DECIMAL(4, 2), items ARRAY<STRING>)";
         let create = format!(
             "CREATE STREAM {name} {columns} WITH (kafka_topic='{topic}', partitions=1, value_format='{format}');"

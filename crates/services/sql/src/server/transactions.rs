@@ -27,7 +27,8 @@ pub(super) async fn are_allowed(
     cluster: &Cluster,
     transactional_id: &str,
 ) -> Result<bool, ClusterError> {
-    let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
+    let started = Instant::now();
+    let mut backoff = FIRST_BACKOFF;
     loop {
         let error = match find_coordinator(cluster, transactional_id).await {
             Ok(is_allowed) => return Ok(is_allowed),
@@ -122,7 +123,8 @@ pub(super) async fn write_command(
         may_be_committed: false,
         offset: None,
     };
-    let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
+    let started = Instant::now();
+    let mut backoff = FIRST_BACKOFF;
     loop {
         match writer.attempt().await {
             Ok(Some(written)) => return Ok(written),
@@ -196,7 +198,8 @@ impl Writer<'_> {
             key,
             value,
         } = self.command;
-        let (key, value) = (key.as_deref(), value.as_deref());
+        let key = key.as_deref();
+        let value = value.as_deref();
         let record = Record {
             topic,
             partition: Some(0),

@@ -76,7 +76,8 @@ impl Server {
                 FailureKind::TooManyRequests,
             )
         };
-        let (mut own, mut is_first) = (None, false);
+        let mut own = None;
+        let mut is_first = false;
         if let Some(principal) = self.1.principal() {
             let limit = self.user_limit(setting).min(Semaphore::MAX_PERMITS);
             let of_user = self.0.user_limits.semaphore(principal, activity, limit);
@@ -119,11 +120,9 @@ impl Server {
         if self.is_administrator().await? {
             return Ok(None);
         }
-        let (engine, principal, setting) = (
-            self.engine(),
-            self.1.principal(),
-            "mainstem.sql.user.max.persistent.queries",
-        );
+        let engine = self.engine();
+        let principal = self.1.principal();
+        let setting = "mainstem.sql.user.max.persistent.queries";
         let replaced = write.query().map(|query| query.query_id.as_str());
         let count = engine
             .queries()
@@ -134,10 +133,8 @@ impl Server {
                 "You own {count} persistent queries, and {setting} allows no more. TERMINATE one of them."
             )));
         }
-        let (properties, setting) = (
-            &mut write.command.streams_properties,
-            "mainstem.sql.user.max.stream.threads",
-        );
+        let properties = &mut write.command.streams_properties;
+        let setting = "mainstem.sql.user.max.stream.threads";
         let wanted =
             find_setting(&to_text(properties), THREADS).and_then(|it| it.parse::<usize>().ok());
         // More threads than this make no query faster.

@@ -127,7 +127,8 @@ impl Views {
             .catch_up(source, Purpose::OnlyCopy, Duration::ZERO)
             .await?;
         let places = || -> Result<_, streams::BoxError> {
-            let (backend, mut places) = (snapshot.state.backend(), Vec::new());
+            let backend = snapshot.state.backend();
+            let mut places = Vec::new();
             for key in keys {
                 let tombstone = InputRecord {
                     key: Some(key.clone()),
@@ -243,7 +244,8 @@ impl Views {
     }
 
     fn view(&self, source: &Arc<Source>, purpose: Purpose) -> Result<Arc<View>, String> {
-        let (key, mut views) = ((source.name.clone(), purpose), self.views());
+        let key = (source.name.clone(), purpose);
+        let mut views = self.views();
         match views.get(&key) {
             Some(view) if view.source == *source && !view.requests.is_closed() => {
                 return Ok(Arc::clone(view));
@@ -295,7 +297,8 @@ async fn follow(
     mut requests: mpsc::UnboundedReceiver<Request>,
     latest: LatestSnapshot,
 ) {
-    let (mut follower, mut last_used) = (None, Instant::now());
+    let mut follower = None;
+    let mut last_used = Instant::now();
     loop {
         let mut waiting = Vec::new();
         match timeout(
@@ -352,10 +355,8 @@ impl ViewRead {
     /// Looks at up to `limit` more rows. Returns `None` at the end.
     pub(super) fn next(&mut self, limit: usize) -> Result<Option<Vec<InputRecord>>, String> {
         let mut rows = Vec::new();
-        let (failed, had_more) = (
-            |error: streams::BoxError| explain(&*error),
-            !self.ranges.is_empty(),
-        );
+        let failed = |error: streams::BoxError| explain(&*error);
+        let had_more = !self.ranges.is_empty();
         while rows.len() < limit
             && let Some((from, to)) = self.ranges.pop_front()
         {

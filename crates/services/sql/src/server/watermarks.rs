@@ -72,7 +72,8 @@ impl Server {
         plan: &Step,
         settings: &BTreeMap<String, String>,
     ) -> Option<TransientWatermarks> {
-        let (steps, tables) = (before_windows(plan), plan.table_topics());
+        let steps = before_windows(plan);
+        let tables = plan.table_topics();
         let sources = steps.iter().filter_map(|step| step.as_source());
         let streams: Vec<_> = sources
             .filter(|source| !tables.contains(&source.topic_name.as_str()))

@@ -96,7 +96,8 @@ impl Bench {
             .iter()
             .filter(|(name, _)| *name != "window" || wanted.window.is_some());
         for (name, property) in compared {
-            let (wanted, actual) = (property(wanted), property(found));
+            let wanted = property(wanted);
+            let actual = property(found);
             if wanted != actual {
                 return Err(Error::new(format!(
                     "Expected {name} does not match actual for source {}.\n\tExpected: {wanted}\n\tActual: {actual}",
@@ -168,7 +169,8 @@ impl Bench {
         is_tombstone: bool,
         seen: usize,
     ) -> Result<()> {
-        let (source, registry) = (self.source(&values.target)?, self.registry());
+        let source = self.source(&values.target)?;
+        let registry = self.registry();
         let width = source.schema.key().count()
             + if is_tombstone {
                 0
@@ -246,10 +248,8 @@ impl Bench {
         names: &[String],
     ) -> std::result::Result<bool, String> {
         let registry = self.registry();
-        let (keys, values) = (
-            Part::key(source, &registry)?,
-            Part::value(source, &registry)?,
-        );
+        let keys = Part::key(source, &registry)?;
+        let values = Part::value(source, &registry)?;
         let compared = |record: &InputRecord| {
             let key = record.key.as_deref();
             let parts =
@@ -308,14 +308,13 @@ impl Bounds {
                 .map_or(0, i64::from_be_bytes)
         };
         if window.kind == WindowKind::Session {
-            let (start, end) = (
-                self.start.unwrap_or(number(8)),
-                self.end.unwrap_or(number(16)),
-            );
+            let start = self.start.unwrap_or(number(8));
+            let end = self.end.unwrap_or(number(16));
             return [end.to_be_bytes(), start.to_be_bytes()].concat();
         }
         // The key has only the start. If the assertion names both bounds, the wrong one shows.
-        let (found, size) = (number(8), window.size_ms());
+        let found = number(8);
+        let size = window.size_ms();
         let by_start = self.start.unwrap_or(found);
         let by_end = self.end.map_or(found, |end| end - size);
         let start = if by_start == found { by_end } else { by_start };

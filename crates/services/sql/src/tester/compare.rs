@@ -50,7 +50,8 @@ impl Bench {
         if let Some(record) = expected.iter().find(|record| !record["topic"].is_string()) {
             return Err(format!("the output {record} has no topic"));
         }
-        let (log, registry) = (self.log(), self.registry());
+        let log = self.log();
+        let registry = self.registry();
         let names: BTreeSet<&str> = expected
             .iter()
             .filter_map(|record| record["topic"].as_str())
@@ -67,7 +68,8 @@ impl Bench {
                 .map(|record| shown(record, source, &registry))
                 .collect();
             if found.len() != wanted.len() {
-                let (found, wanted) = (found.len(), wanted.len());
+                let found = found.len();
+                let wanted = wanted.len();
                 return Err(format!(
                     "{topic} has {found} records and not {wanted}: {shown:?} {log:?}"
                 ));
@@ -220,7 +222,8 @@ fn equal_numbers(found: &Value, wanted: &Value, kind: Option<&SqlType>) -> bool 
     let is_double = kind.map_or(found.is_f64() || wanted.is_f64(), |kind| {
         *kind == SqlType::Double
     });
-    let (found, wanted) = (digits(found), digits(wanted));
+    let found = digits(found);
+    let wanted = digits(wanted);
     if is_double {
         let numbers = found.parse::<f64>().ok().zip(wanted.parse::<f64>().ok());
         return numbers.is_some_and(|(a, b)| a.total_cmp(&b).is_eq() || (a - b).abs() < TOLERANCE);

@@ -193,10 +193,8 @@ fn check_format(
 }
 
 fn check_window(window: Option<WindowInfo>, format: &Value) -> Result {
-    let (kind, seconds) = (
-        json!(window.map(|it| it.kind)),
-        window.and_then(|it| it.size),
-    );
+    let kind = json!(window.map(|it| it.kind));
+    let seconds = window.and_then(|it| it.size);
     same("windowType", &kind, &format["windowType"])?;
     same("windowInfo.type", &kind, &format["windowInfo"]["type"])?;
     let sizes = [

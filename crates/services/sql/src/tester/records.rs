@@ -170,7 +170,8 @@ pub fn record(
         window["start"].as_i64(),
         window["end"].as_i64(),
     ) {
-        let (start, end) = (start.to_be_bytes(), end.to_be_bytes());
+        let start = start.to_be_bytes();
+        let end = end.to_be_bytes();
         let suffix = if window_bytes(source) == 16 {
             [end, start].concat()
         } else {

@@ -24,7 +24,8 @@ fn recorded_plans_run_with_ksqldbs_internal_topics() {
             .map(|entry| entry.unwrap().path())
             .collect::<Vec<_>>()
     };
-    let (mut counts, mut failures) = (BTreeMap::new(), Vec::new());
+    let mut counts = BTreeMap::new();
+    let mut failures = Vec::new();
     for folder in folders(Path::new(&root))
         .iter()
         .flat_map(|case| folders(case))
@@ -46,7 +47,8 @@ fn recorded_plans_run_with_ksqldbs_internal_topics() {
 fn check(folder: &Path) -> Result<&'static str, String> {
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap();
     let recorded: Value = serde_json::from_str(&read("plan.json")).unwrap();
-    let (mut engine, mut last) = (Engine::default(), None);
+    let mut engine = Engine::default();
+    let mut last = None;
     for (offset, plan) in (0..).zip(recorded["plan"].as_array().unwrap()) {
         let command = json!({ "statement": plan["statementText"], "plan": plan }).to_string();
         let actions = engine.apply(offset, None, Some(command.as_bytes()));
@@ -77,7 +79,8 @@ fn check(folder: &Path) -> Result<&'static str, String> {
     if theirs.contains("KTABLE-FK-JOIN") {
         return Ok("joins by foreign key, and is rebuilt");
     }
-    let (ours, theirs) = (names(&ours), names(&theirs));
+    let ours = names(&ours);
+    let theirs = names(&theirs);
     let without_numbers = |names: &BTreeSet<String>| -> Vec<String> {
         names
             .iter()

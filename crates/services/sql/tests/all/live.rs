@@ -283,11 +283,9 @@ impl Client {
                     value: value.as_deref(),
                 });
                 let headers: Vec<_> = headers.collect();
-                let (key, value, timestamp) = (
-                    record.key.as_deref(),
-                    record.value.as_deref(),
-                    Some(record.timestamp),
-                );
+                let key = record.key.as_deref();
+                let value = record.value.as_deref();
+                let timestamp = Some(record.timestamp);
                 let record = producer::Record {
                     topic,
                     partition: None,
@@ -317,14 +315,16 @@ impl Client {
                 isolation: IsolationLevel::ReadCommitted,
                 ..consumer::Config::default()
             };
-            let (mut consumer, mut records) = (Consumer::new(&self.cluster, config), Vec::new());
+            let mut consumer = Consumer::new(&self.cluster, config);
+            let mut records = Vec::new();
             consumer.assign(&starts, End::Latest).await.unwrap();
             while let Some(record) = consumer.next().await.unwrap() {
                 let header = |it: consumer::ConsumedHeader| {
                     (String::from_utf8_lossy(&it.key).into_owned(), it.value)
                 };
                 let headers = record.headers.into_iter().map(header).collect();
-                let (offset, timestamp) = (record.offset, record.timestamp);
+                let offset = record.offset;
+                let timestamp = record.timestamp;
                 records.push(InputRecord {
                     offset,
                     timestamp,

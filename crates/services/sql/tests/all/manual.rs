@@ -58,7 +58,8 @@ async fn the_examples_run() {
             .filter_map(|rest| rest.split("```").next())
             .collect();
         assert!(!blocks.is_empty(), "{name} has no examples");
-        let (server, mut session) = (server().await, Session::default());
+        let server = server().await;
+        let mut session = Session::default();
         for block in blocks {
             if let Err(error) = run(block, &server, &mut session).await {
                 panic!("{name}:\n{block}\n{error}");

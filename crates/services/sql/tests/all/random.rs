@@ -62,14 +62,12 @@ fn rounds(make: MakeQueries) {
         .ok()
         .map(|minutes| minutes.parse::<f64>().unwrap());
     let is_chosen = minutes.is_some() || std::env::var_os("MAINSTEM_TEST_SEED").is_some();
-    let (began, first) = (
-        Instant::now(),
-        if is_chosen {
-            testkit::seed()
-        } else {
-            FIXED_SEED
-        },
-    );
+    let began = Instant::now();
+    let first = if is_chosen {
+        testkit::seed()
+    } else {
+        FIXED_SEED
+    };
     let mut failures = Vec::new();
     for seed in first.. {
         let started = Instant::now();
@@ -113,11 +111,13 @@ fn start(broker: &TestBroker, state: &Path) -> Result<LiveServer, String> {
 
 /// Returns the number of rows that were compared.
 fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
-    let (mut random, broker) = (Random(seed), broker());
+    let mut random = Random(seed);
+    let broker = broker();
     let mut data = Data::new(&mut random);
     let queries = make(&mut random, &data);
     let state = broker.folder().path().join("sql");
-    let (writer, server) = (Client::connect(&broker), start(&broker, &state)?);
+    let writer = Client::connect(&broker);
+    let server = start(&broker, &state)?;
     let execute = |server: &LiveServer, statement: &str| {
         server
             .execute(statement, &mut Session::default())
@@ -185,7 +185,9 @@ fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
         .iter()
         .map(|query| data.rows(&query.sqlite))
         .collect();
-    let (mut differences, mut changed, mut agreements) = (Vec::new(), Instant::now(), 0);
+    let mut differences = Vec::new();
+    let mut changed = Instant::now();
+    let mut agreements = 0;
     // The second agreement finds rows that came after the right ones.
     while agreements < 2 {
         let before = std::mem::take(&mut differences);
@@ -276,7 +278,8 @@ fn check(
         &with_key,
     )?;
     let keys = |table: &Table| table.iter().map(|row| row[0].clone()).collect::<Vec<_>>();
-    let (ordered, mut descending) = (keys(&pull("ORDER BY k0 DESC")?), keys(expected));
+    let ordered = keys(&pull("ORDER BY k0 DESC")?);
+    let mut descending = keys(expected);
     descending.sort_by(|left, right| right.cmp(left));
     if ordered == descending {
         Ok(())

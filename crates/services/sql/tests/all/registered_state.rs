@@ -9,7 +9,8 @@ use streams::InputRecord;
 
 #[test]
 fn a_total_in_avro_is_found_under_ksqldbs_schema_ids() {
-    let (broker, registry) = (broker(), Arc::new(Memory::default()));
+    let broker = broker();
+    let registry = Arc::new(Memory::default());
     let changelog = format!(
         "_confluent-ksql-{SERVICE}query_CTAS_T_1-Aggregate-Aggregate-Materialize-changelog"
     );

@@ -62,9 +62,8 @@ pub(super) fn signatures(name: &str) -> Vec<&'static str> {
 
 pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result<Value> {
     let is_true = |value: &Value| matches!(value, Value::Bool(true));
-    let (session, oid) = (&context.session, |value: &Value| {
-        context.oid(Type::RegClass, value)
-    });
+    let session = &context.session;
+    let oid = |value: &Value| context.oid(Type::RegClass, value);
     Ok(match (name, arguments) {
         ("pg_options_to_table", [options]) => {
             Value::array(options.items().iter().map(option_row).collect::<Vec<_>>())

@@ -69,7 +69,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
 
 fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
     const NAMES: &str = "constraint_catalog constraint_schema=public constraint_name table_catalog table_schema=public table_name";
-    let (key, table) = (relation.key_name(), &relation.table.name);
+    let key = relation.key_name();
+    let table = &relation.table.name;
     for (index, column) in relation.key_columns().enumerate() {
         match name {
             "table_constraints" if index == 0 => {
@@ -141,7 +142,8 @@ fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
         } else {
             kind.to_string()
         };
-        let (number, is_nullable) = (index + 1, yes_or_no(!table.key.contains(&index)));
+        let number = index + 1;
+        let is_nullable = yes_or_no(!table.key.contains(&index));
         rows.add(&[
             &database,
             &table.schema,

@@ -178,7 +178,8 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
 
 fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
     let table = &*relation.table;
-    let (index, width) = (table.oid + INDEX, table.key.len());
+    let index = table.oid + INDEX;
+    let width = table.key.len();
     let each = |number: &dyn Fn(usize) -> u32| {
         Value::array(
             table

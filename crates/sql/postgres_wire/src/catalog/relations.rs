@@ -21,7 +21,8 @@ pub(super) fn system_relations() -> &'static [Relation] {
 
 fn parse(line: &str) -> Option<Relation> {
     let mut words = line.split(' ');
-    let (oid, (schema, name)) = (words.next()?.parse().ok()?, words.next()?.split_once('.')?);
+    let oid = words.next()?.parse().ok()?;
+    let (schema, name) = words.next()?.split_once('.')?;
     let column = |word: &str| {
         word.split_once(':')
             .and_then(|(name, kind)| Some(Column::new(name, Type::from_name(kind)?)))
@@ -94,10 +95,8 @@ impl Relation {
     }
 
     pub(super) fn index_definition(&self, is_qualified: bool) -> String {
-        let (index, table) = (
-            quote_identifier(&self.key_name()),
-            quote_identifier(&self.table.name),
-        );
+        let index = quote_identifier(&self.key_name());
+        let table = quote_identifier(&self.table.name);
         let schema = if is_qualified { "public." } else { "" };
         format!(
             "CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({})",

@@ -16,7 +16,8 @@ pub(crate) struct Declare {
 
 impl Declare {
     pub(super) fn parse(tokens: &mut Tokens<'_>) -> Result<Self> {
-        let (name, mut is_binary) = (tokens.name()?, false);
+        let name = tokens.name()?;
+        let mut is_binary = false;
         while !tokens.eat("cursor") {
             if tokens.is_any("scroll") {
                 return Err(unsupported("SCROLL").at(tokens.offset));
@@ -65,7 +66,8 @@ impl Fetch {
             tokens.next();
         }
         tokens.eat_any("from in");
-        let (cursor, mut timeout) = (tokens.name()?, None);
+        let cursor = tokens.name()?;
+        let mut timeout = None;
         if tokens.eat("with ( timeout") {
             tokens.eat("=");
             let value = tokens.value()?;

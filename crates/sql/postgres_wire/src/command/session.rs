@@ -145,7 +145,8 @@ fn assignments(tokens: &mut Tokens<'_>) -> Result<Vec<Assignment>> {
     let mut value = String::new();
     if name == "timezone" && tokens.eat("interval") {
         // The offsets of POSIX count westward.
-        let (at, offset) = (tokens.offset, tokens.value()?);
+        let at = tokens.offset;
+        let offset = tokens.value()?;
         tokens.eat("hour to minute");
         if !offset.contains(':') {
             return Err(unsupported("an offset that is not written as '+HH:MM'").at(at));

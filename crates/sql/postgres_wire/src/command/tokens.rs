@@ -151,7 +151,8 @@ fn blank_length(text: &[u8]) -> Option<usize> {
                 .count(),
         ),
         [b'/', b'*', ..] => {
-            let (mut depth, mut at) = (1, 2);
+            let mut depth = 1;
+            let mut at = 2;
             while depth > 0 {
                 (depth, at) = match text.get(at..at + 2)? {
                     b"/*" => (depth + 1, at + 2),
@@ -188,7 +189,8 @@ fn token_length(text: &str) -> Option<usize> {
 }
 
 fn quoted_length(text: &[u8], has_escapes: bool) -> Option<usize> {
-    let (quote, mut at) = (text[0], 1);
+    let quote = text[0];
+    let mut at = 1;
     loop {
         at += match *text.get(at)? {
             b'\\' if has_escapes => 2,

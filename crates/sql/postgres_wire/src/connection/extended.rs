@@ -68,13 +68,12 @@ impl Session {
 
     pub(super) fn bind(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {
         self.start_statement(link)?;
-        let (size_bytes, name) = (body.0.len(), body.string()?);
+        let size_bytes = body.0.len();
+        let name = body.string()?;
         let statement = self.statement(body.string()?)?;
         self.check_not_failed(&statement.command)?;
-        let (parameters, formats) = (
-            self.read_parameters(body, &statement.parameters)?,
-            body.formats()?,
-        );
+        let parameters = self.read_parameters(body, &statement.parameters)?;
+        let formats = body.formats()?;
         body.end()?;
         if let Some(columns) = self.columns_of(&statement) {
             formats.check_count(columns.len(), "columns")?;
@@ -88,11 +87,9 @@ impl Session {
     }
 
     fn read_parameters(&self, body: &mut Reader<'_>, types: &[Type]) -> Result<Vec<Value>> {
-        let (formats, count, zone) = (
-            body.formats()?,
-            usize::from(body.u16()?),
-            self.state.settings().zone(),
-        );
+        let formats = body.formats()?;
+        let count = usize::from(body.u16()?);
+        let zone = self.state.settings().zone();
         formats.check_count(count, "parameters")?;
         if count != types.len() {
             return Err(violation(&format!(
@@ -145,10 +142,8 @@ impl Session {
         link: &mut Link<'_>,
     ) -> Result<()> {
         self.start_statement(link)?;
-        let (name, max_rows) = (
-            body.string()?,
-            u64::try_from(body.i32()?).ok().filter(|rows| *rows > 0),
-        );
+        let name = body.string()?;
+        let max_rows = u64::try_from(body.i32()?).ok().filter(|rows| *rows > 0);
         body.end()?;
         self.with_portal(name, &mut |session, portal| {
             session.execute(portal, max_rows, link)
@@ -178,7 +173,8 @@ enum Target<'a> {
 }
 
 fn target<'a>(body: &mut Reader<'a>) -> Result<Target<'a>> {
-    let ([kind], name) = (body.array()?, body.string()?);
+    let [kind] = body.array()?;
+    let name = body.string()?;
     body.end()?;
     match kind {
         b'S' => Ok(Target::Statement(name)),

@@ -100,11 +100,9 @@ impl Session {
         parameters: Vec<Value>,
         formats: Formats,
     ) -> Portal {
-        let (source, step, size_bytes) = (
-            Source::Parameters(parameters),
-            self.transaction.step,
-            statement.size_bytes,
-        );
+        let source = Source::Parameters(parameters);
+        let step = self.transaction.step;
+        let size_bytes = statement.size_bytes;
         Portal {
             statement,
             formats,
@@ -151,7 +149,8 @@ impl Session {
 
     /// Takes the source out of a portal, and starts its statement if that has not run yet.
     pub(super) fn open(&mut self, portal: &mut Portal, link: &mut Link<'_>) -> Result<Source> {
-        let (statement, settings) = (&*portal.statement, self.state.settings());
+        let statement = &*portal.statement;
+        let settings = self.state.settings();
         match statement.plan {
             // A connector's settings can have passwords.
             Plan::Engine { .. } => {
@@ -243,17 +242,17 @@ impl Session {
             return Err(unusable());
         }
         let mut source = self.open(portal, link)?;
-        let (columns, zone) = (
-            portal.statement.columns.as_deref().unwrap_or_default(),
-            self.state.settings().zone(),
-        );
+        let columns = portal.statement.columns.as_deref().unwrap_or_default();
+        let zone = self.state.settings().zone();
         let mut encoder = RowEncoder {
             columns,
             formats: request.formats,
             zone,
             text: String::new(),
         };
-        let (mut count, mut ready_rows, mut has_ended) = (0, 0, false);
+        let mut count = 0;
+        let mut ready_rows = 0;
+        let mut has_ended = false;
         while count < request.max_rows && ready_rows < MAX_READY_ROWS && !has_ended {
             let timeout = match (request.wait, &source) {
                 (Wait::ForFirst, Source::Subscription(_)) if count > 0 => Duration::ZERO,

@@ -65,7 +65,9 @@ impl Session {
         let size_bytes = tokens.text.len() - tokens.offset;
         let (command, body) = command::parse(tokens)?;
         self.check_not_failed(&command)?;
-        let (plan, text, parameters) = (Plan::None, String::new(), types.to_vec());
+        let plan = Plan::None;
+        let text = String::new();
+        let parameters = types.to_vec();
         let mut statement = PreparedStatement {
             command,
             plan,

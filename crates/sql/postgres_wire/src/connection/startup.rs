@@ -62,7 +62,8 @@ pub(super) fn handle(phase: &mut Phase, mut body: Reader<'_>, link: &mut Link<'_
 impl Startup {
     /// Also returns the extensions of the protocol that the client asks for.
     fn parse(mut body: Reader<'_>) -> Result<(Self, Vec<&str>)> {
-        let (mut startup, mut extensions) = (Self::default(), Vec::new());
+        let mut startup = Self::default();
+        let mut extensions = Vec::new();
         while let name = body.string()?
             && !name.is_empty()
         {

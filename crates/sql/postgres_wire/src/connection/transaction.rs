@@ -120,7 +120,8 @@ impl Session {
                 is_chained: true,
             } => {
                 self.require_block("AND CHAIN")?;
-                let (before, tag) = (self.state.settings(), self.end_block(*is_commit, link));
+                let before = self.state.settings();
+                let tag = self.end_block(*is_commit, link);
                 self.start_statement(link)?;
                 self.transaction.status = Status::InBlock;
                 for (name, value) in before.all().filter(|(name, _)| is_of_transaction(name)) {

@@ -27,8 +27,8 @@ impl<'a> Binder<'a> {
         if is_plain && let Some(expr) = self.construct(name, nodes)? {
             return Ok(expr);
         }
-        let (mut arguments, (keys, order)) =
-            (self.expressions(nodes)?, self.sort_keys(&call.order)?);
+        let mut arguments = self.expressions(nodes)?;
+        let (keys, order) = self.sort_keys(&call.order)?;
         if call.is_within_group {
             if arguments
                 .iter()

@@ -95,7 +95,8 @@ impl Binder<'_> {
     }
 
     fn literal(&self, text: &str, kind: Type) -> Result<Value> {
-        let (zone, now) = (&self.options.zone, self.options.now_micros);
+        let zone = &self.options.zone;
+        let now = self.options.now_micros;
         match ["yesterday", "today", "tomorrow", "now"]
             .iter()
             .position(|word| word.eq_ignore_ascii_case(text))

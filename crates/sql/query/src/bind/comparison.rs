@@ -113,7 +113,8 @@ impl<'a> Binder<'a> {
         let test = if let Form::Subquery(SubqueryKind::Scalar, query) = &nodes[1].form {
             self.compare_with_query(operator, &nodes[0], query, SubqueryKind::Array)?
         } else {
-            let (value, array) = (self.expression(&nodes[0])?, self.expression(&nodes[1])?);
+            let value = self.expression(&nodes[0])?;
+            let array = self.expression(&nodes[1])?;
             self.compare_with_array(operator, value, array)?
         };
         if test.kind != Type::Bool {
@@ -161,7 +162,8 @@ impl<'a> Binder<'a> {
         query: &'a Query,
         kind: SubqueryKind,
     ) -> Result<Expr> {
-        let (relation, value) = (self.query(query)?, self.expression(node)?);
+        let relation = self.query(query)?;
+        let value = self.expression(node)?;
         let row = match (&node.form, relation.columns.as_slice()) {
             (Form::Row, columns) => self.record(scope::visible(columns, query.at))?,
             (_, [only]) => Expr {
@@ -171,7 +173,8 @@ impl<'a> Binder<'a> {
             _ => fail!(SYNTAX_ERROR, "subquery must return only one column"),
         };
         let mut test = self.operator(operator, vec![value, row])?;
-        let (row, mut plan) = (test.operands.remove(1), relation.plan);
+        let row = test.operands.remove(1);
+        let mut plan = relation.plan;
         if kind == SubqueryKind::Array && Comparison::parse(operator).is_some() {
             plan = plan.then(
                 crate::plan::Step::Distinct,

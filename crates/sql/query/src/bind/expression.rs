@@ -318,13 +318,11 @@ impl<'a> Binder<'a> {
             index: self.program.queries.len(),
             is_volatile: plan.is_volatile(),
         };
-        let (subquery, slot) = (
-            Expr {
-                operands: outer_references(&plan, value.at),
-                ..value.stand_in(op)
-            },
-            self.new_slot()?,
-        );
+        let subquery = Expr {
+            operands: outer_references(&plan, value.at),
+            ..value.stand_in(op)
+        };
+        let slot = self.new_slot()?;
         self.add_query(
             plan.then(Step::Project, vec![value]).writing(vec![slot]),
             vec![slot],

@@ -17,7 +17,8 @@ use std::sync::Arc;
 
 impl<'a> Binder<'a> {
     pub(super) fn from(&mut self, items: &'a [FromItem]) -> Result<(Plan, Scope)> {
-        let (mut joined, mut scope) = (None, Scope::default());
+        let mut joined = None;
+        let mut scope = Scope::default();
         for item in items {
             let (plan, names) = self.item(item, &[&scope])?;
             scope.extend(names).map_err(|error| error.at(item.at))?;
@@ -31,7 +32,8 @@ impl<'a> Binder<'a> {
 
     /// `earlier` has the names that `LATERAL` makes visible.
     fn item(&mut self, item: &'a FromItem, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
-        let (depth, locate) = (self.scopes.len(), |error: crate::Error| error.at(item.at));
+        let depth = self.scopes.len();
+        let locate = |error: crate::Error| error.at(item.at);
         if matches!(
             item.source,
             Source::Functions { .. }
@@ -133,7 +135,8 @@ impl<'a> Binder<'a> {
         alias: &str,
     ) -> Result<Relation> {
         let calls = self.function_calls(nodes)?;
-        let (mut written, mut values) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut values = Vec::new();
         for call in &calls {
             check_in_from(call)?;
             let Op::Call(function) = &call.op else {
@@ -249,7 +252,9 @@ impl<'a> Binder<'a> {
         names: &[String],
         mut sides: [Scope; 2],
     ) -> Result<(Plan, Scope)> {
-        let (mut scope, mut computed, mut written) = (Scope::default(), Vec::new(), Vec::new());
+        let mut scope = Scope::default();
+        let mut computed = Vec::new();
+        let mut written = Vec::new();
         for name in names {
             if find_column(&scope.columns, name)?.is_some() {
                 fail!(

@@ -42,7 +42,8 @@ impl Binder<'_> {
             return Ok(plan);
         }
         require_comparable(&keys)?;
-        let (mut distinct, mut numbers) = (Outputs::default(), Vec::new());
+        let mut distinct = Outputs::default();
+        let mut numbers = Vec::new();
         for key in keys {
             forbid_aggregates(&key, "GROUP BY")?;
             forbid_windows(&key, "GROUP BY")?;
@@ -77,7 +78,8 @@ impl Binder<'_> {
             sets,
             mut aggregates,
         } = grouping;
-        let (plan, key_count) = (self.add_expansions(plan, &mut exprs)?, exprs.len());
+        let plan = self.add_expansions(plan, &mut exprs)?;
+        let key_count = exprs.len();
         exprs.append(&mut aggregates.exprs);
         slots.append(&mut aggregates.slots);
         Ok(plan

@@ -23,8 +23,11 @@ impl<'a> Binder<'a> {
         let call = self.resolve(&function.name, std::slice::from_ref(&function), arguments)?;
         check_in_from(&call)?;
         self.count_expressions(3 * alias.columns.len())?;
-        let (slot, field) = (self.new_slot()?, json_records::field());
-        let (mut names, mut columns, mut values) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let slot = self.new_slot()?;
+        let field = json_records::field();
+        let mut names = BTreeSet::new();
+        let mut columns = Vec::new();
+        let mut values = Vec::new();
         for (name, &(kind, modifier)) in alias.columns.iter().zip(&alias.types) {
             if !names.insert(name) {
                 fail!(

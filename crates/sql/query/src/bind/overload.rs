@@ -91,7 +91,8 @@ fn element_type(function: &Function, kinds: &[Type]) -> Option<Type> {
     if !function.takes(kinds.len()) {
         return None;
     }
-    let (mut elements, mut has_array) = (Vec::new(), false);
+    let mut elements = Vec::new();
+    let mut has_array = false;
     for (index, kind) in kinds.iter().copied().enumerate() {
         has_array |= function.parameter(index) == Pattern::Array;
         match function.parameter(index) {

@@ -16,11 +16,9 @@ use crate::{
 
 impl<'a> Binder<'a> {
     pub(super) fn query(&mut self, query: &'a Query) -> Result<Relation> {
-        let (scopes, common_tables, windows) = (
-            self.scopes.len(),
-            self.common_tables.len(),
-            std::mem::take(&mut self.windows),
-        );
+        let scopes = self.scopes.len();
+        let common_tables = self.common_tables.len();
+        let windows = std::mem::take(&mut self.windows);
         self.with(&query.with)?;
         let relation = match &query.body {
             Body::Select(select) => self.select(select, query),
@@ -43,7 +41,9 @@ impl<'a> Binder<'a> {
 
     fn values(&mut self, rows: &'a [Vec<Node>]) -> Result<Relation> {
         self.scopes.push(Scope::default());
-        let (width, mut values, mut columns) = (rows[0].len(), Vec::new(), Vec::new());
+        let width = rows[0].len();
+        let mut values = Vec::new();
+        let mut columns = Vec::new();
         for row in rows {
             if row.len() != width {
                 fail!(SYNTAX_ERROR @ row[0].at, "VALUES lists must all be the same length");

@@ -37,7 +37,8 @@ impl Binder<'_> {
     }
 
     fn are_dissimilar(&self, left: i32, right: i32) -> bool {
-        let (mut pending, mut seen) = (vec![[left, right]], BTreeSet::new());
+        let mut pending = vec![[left, right]];
+        let mut seen = BTreeSet::new();
         while let Some(pair) = pending.pop() {
             if pair.contains(&DISSIMILAR) {
                 return true;

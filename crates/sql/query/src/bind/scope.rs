@@ -175,17 +175,13 @@ impl<'a> Binder<'a> {
     /// The row of a table as a record. It is NULL where an outer join found no row.
     pub(super) fn whole_row(&mut self, path: &[String]) -> Result<Expr> {
         let columns = &self.variable(path)?.columns;
-        let (presence, fields) = (
-            find_column(columns, PRESENCE)?.map(Attribute::reference),
-            visible(columns, 0),
-        );
+        let presence = find_column(columns, PRESENCE)?.map(Attribute::reference);
+        let fields = visible(columns, 0);
         let row = self.record(fields)?;
         // It is never a bare constructor, because NULL fields of whole rows are equal.
         let presence = presence.unwrap_or_else(|| Expr::constant(Value::Bool(true), Type::Bool));
-        let (case, null) = (
-            row.stand_in(Op::Case),
-            row.stand_in(Op::Constant(Value::Null)),
-        );
+        let case = row.stand_in(Op::Case);
+        let null = row.stand_in(Op::Constant(Value::Null));
         Ok(Expr {
             operands: vec![presence, row, null],
             ..case

@@ -251,11 +251,9 @@ impl<'a> Binder<'a> {
 
     /// Computes the targets, and replaces them with their slots. A column of this query keeps its slot.
     fn project(&mut self, plan: Plan, targets: &mut Targets, first_slot: Slot) -> Result<Relation> {
-        let (mut plan, mut columns, mut kept) = (
-            plan.then(Step::Project, Vec::new()),
-            Vec::new(),
-            Slots::new(),
-        );
+        let mut plan = plan.then(Step::Project, Vec::new());
+        let mut columns = Vec::new();
+        let mut kept = Slots::new();
         for (index, expr) in targets.exprs.iter_mut().enumerate() {
             let origin = expr
                 .slot()

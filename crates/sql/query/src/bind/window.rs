@@ -49,7 +49,8 @@ impl<'a> Binder<'a> {
         // Without the names, a window cannot refer to itself.
         let named = std::mem::take(&mut self.windows);
         let (partition, order, window) = inherit(window, named)?;
-        let ((mut keys, order), partition) = (self.sort_keys(order)?, self.expressions(partition)?);
+        let (mut keys, order) = self.sort_keys(order)?;
+        let partition = self.expressions(partition)?;
         require_comparable(&partition)?;
         let frame = window.frame.unwrap_or(DEFAULT_FRAME);
         if frame.unit == FrameUnit::Groups && keys.is_empty() {

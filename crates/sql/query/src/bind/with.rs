@@ -41,11 +41,9 @@ fn plain_columns(attributes: &[Attribute]) -> Vec<Column> {
 impl<'a> Binder<'a> {
     pub(super) fn with(&mut self, tables: &'a [CommonTable]) -> Result<()> {
         for (position, table) in tables.iter().enumerate() {
-            let (name, at, depth) = (
-                table.alias.name.clone(),
-                table.alias.at,
-                self.common_tables.len(),
-            );
+            let name = table.alias.name.clone();
+            let at = table.alias.at;
+            let depth = self.common_tables.len();
             if tables[..position]
                 .iter()
                 .any(|earlier| earlier.alias.name == name)
@@ -90,7 +88,8 @@ impl<'a> Binder<'a> {
             return self.query(query);
         };
         self.with(&query.with)?;
-        let (mut first, slot) = (self.query(&sides[0])?, self.new_slot()?);
+        let mut first = self.query(&sides[0])?;
+        let slot = self.new_slot()?;
         rename(&mut first.columns, &table.alias)?;
         self.common_tables[own].columns = plain_columns(&first.columns);
         self.common_tables[own].content = Content::WorkTable {

@@ -49,10 +49,8 @@ pub(crate) struct Date {
 
 impl Date {
     pub(crate) fn from_days(days: i64) -> Self {
-        let (cycle, day) = (
-            (days + MARCH_EPOCH).div_euclid(CYCLE_DAYS),
-            (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS),
-        );
+        let cycle = (days + MARCH_EPOCH).div_euclid(CYCLE_DAYS);
+        let day = (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS);
         let year = (day - day / 1460 + day / 36_524 - day / (CYCLE_DAYS - 1)) / 365;
         let day = day - (365 * year + year / 4 - year / 100);
         let month = (5 * day + 2) / 153;
@@ -81,10 +79,8 @@ impl Date {
 
 /// The first day of a month. Months outside of 1 to 12 are in other years.
 pub(crate) fn month_start(year: i64, month: i64) -> i64 {
-    let (year, month) = (
-        year + (month - 3).div_euclid(12),
-        (month - 3).rem_euclid(12),
-    );
+    let year = year + (month - 3).div_euclid(12);
+    let month = (month - 3).rem_euclid(12);
     365 * year + year.div_euclid(4) - year.div_euclid(100)
         + year.div_euclid(400)
         + (153 * month + 2) / 5

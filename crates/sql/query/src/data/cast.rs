@@ -155,7 +155,8 @@ pub(crate) fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<
     Ok(match &value {
         _ if modifier < 0 || calendar::is_infinite(&value) => value,
         Value::Numeric(number) => {
-            let (precision, scale) = ((modifier - 4) >> 16, (modifier - 4) & 0xffff);
+            let precision = (modifier - 4) >> 16;
+            let scale = (modifier - 4) & 0xffff;
             let rounded = numeric::round(number, scale, Rounding::HalfUp)?;
             if rounded.precision() > precision as usize {
                 fail!(

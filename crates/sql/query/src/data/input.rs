@@ -186,7 +186,8 @@ fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
             "arrays with several dimensions or with bounds are not supported"
         );
     }
-    let (mut rest, mut items) = (inner.ok_or_else(malformed)?, Vec::new());
+    let mut rest = inner.ok_or_else(malformed)?;
+    let mut items = Vec::new();
     while !rest.is_empty() {
         if items.len() == MAX_ELEMENTS {
             fail!(
@@ -215,7 +216,8 @@ fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
 /// Returns the first element, and the length of its text.
 fn array_element(text: &str) -> Option<(String, usize)> {
     let is_quoted = text.starts_with('"');
-    let (mut item, mut characters) = (String::new(), text.char_indices().skip(is_quoted.into()));
+    let mut item = String::new();
+    let mut characters = text.char_indices().skip(is_quoted.into());
     let mut escaped_end = 0;
     let length = loop {
         match (characters.next(), is_quoted) {

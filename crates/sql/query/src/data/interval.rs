@@ -83,7 +83,8 @@ impl Interval {
     /// Multiplies or divides each part. Fractions of months and days move to the next smaller part.
     pub(crate) fn scaled(self, scale: &dyn Fn(f64) -> f64) -> Result<Self> {
         let round = |number: f64| (number * 1e6).round_ties_even() / 1e6;
-        let (months, days) = (scale(self.months.into()), scale(self.days.into()));
+        let months = scale(self.months.into());
+        let days = scale(self.days.into());
         let more_days = round(months.fract() * 30.0);
         let seconds = round((days.fract() + more_days - more_days.trunc()) * 86_400.0);
         let micros = (scale(self.micros as f64) + seconds % 86_400.0 * 1e6).round_ties_even();
@@ -272,17 +273,16 @@ fn iso_parts(text: &str) -> Option<[i128; 3]> {
 impl fmt::Display for Interval {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A positive part after a negative one shows its sign.
-        let (mut space, mut plus) = ("", "");
+        let mut space = "";
+        let mut plus = "";
         for (amount, unit) in [
             (self.months / 12, "year"),
             (self.months % 12, "mon"),
             (self.days, "day"),
         ] {
             if amount != 0 {
-                let (sign, plural) = (
-                    if amount > 0 { plus } else { "" },
-                    if amount == 1 { "" } else { "s" },
-                );
+                let sign = if amount > 0 { plus } else { "" };
+                let plural = if amount == 1 { "" } else { "s" };
                 write!(formatter, "{space}{sign}{amount} {unit}{plural}")?;
                 (space, plus) = (" ", if amount < 0 { "+" } else { "" });
             }

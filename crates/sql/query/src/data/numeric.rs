@@ -99,8 +99,8 @@ pub(crate) fn multiply(left: &Decimal, right: &Decimal) -> Result<Decimal> {
 }
 
 pub(crate) fn divide(left: &Decimal, right: &Decimal) -> Result<Decimal> {
-    let ((left_weight, left_digit), (right_weight, right_digit)) =
-        (leading_digit(left), leading_digit(right));
+    let (left_weight, left_digit) = leading_digit(left);
+    let (right_weight, right_digit) = leading_digit(right);
     let weight = left_weight - right_weight - i32::from(left_digit <= right_digit);
     divide_to(
         left,

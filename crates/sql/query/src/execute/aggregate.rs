@@ -62,8 +62,9 @@ impl Execution {
         for set in sets {
             all.push(self.groups(set, keys, aggregates)?);
         }
-        let (mut input, mut key, mut arguments) =
-            (self.open(&plan.inputs[0], None)?, Vec::new(), Vec::new());
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut key = Vec::new();
+        let mut arguments = Vec::new();
         while input(self)? {
             if self.stored_list(keys).is_none() {
                 self.evaluate_into(keys, &mut key)?;
@@ -83,7 +84,8 @@ impl Execution {
         for groups in &mut all {
             self.accumulate_deferred(aggregates, groups)?;
         }
-        let (plan, mut set) = (Arc::clone(plan), 0);
+        let plan = Arc::clone(plan);
+        let mut set = 0;
         let mut keys = all[0].keys.take_keys().into_iter().enumerate();
         Ok(Box::new(move |run| {
             loop {
@@ -102,7 +104,8 @@ impl Execution {
     }
 
     fn groups(&self, set: &[usize], keys: &[Expr], aggregates: &[Expr]) -> Result<Groups> {
-        let (mut memory, mut has_key) = (self.reservation(), vec![false; keys.len()]);
+        let mut memory = self.reservation();
+        let mut has_key = vec![false; keys.len()];
         memory.grow(aggregates.len() * size_of::<Accumulator>())?;
         set.iter().for_each(|key| has_key[*key] = true);
         let accumulator = |aggregate: &Expr| Accumulator {

@@ -83,7 +83,8 @@ impl<'a> Partition<'a> {
 
     /// Side 0 is the first row of the frame, and side 1 the row after its last.
     fn edge(&self, index: usize, frame: Frame, side: usize, offset: &Value) -> Result<usize> {
-        let (bound, key) = (frame.bounds[side], &self.row(index)[self.first_key..]);
+        let bound = frame.bounds[side];
+        let key = &self.row(index)[self.first_key..];
         let sign = if bound == FrameBound::Preceding {
             -1
         } else {

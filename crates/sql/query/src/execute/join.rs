@@ -24,7 +24,8 @@ pub(super) struct Index {
 
 impl Execution {
     pub(super) fn join(&mut self, plan: Arc<Plan>, kind: JoinKind) -> Result<Rows> {
-        let (mut left, mut right) = (self.open(&plan.inputs[0], None)?, no_rows());
+        let mut left = self.open(&plan.inputs[0], None)?;
+        let mut right = no_rows();
         Ok(Box::new(move |run| {
             if right(run)? {
                 return Ok(true);
@@ -49,11 +50,12 @@ impl Execution {
     pub(super) fn right_or_full_join(&mut self, plan: Arc<Plan>, kind: JoinKind) -> Result<Rows> {
         let index = self.index(&plan.inputs[1])?;
         let mut left = Some(self.open(&plan.inputs[0], None)?);
-        let (mut is_matched, mut remaining) =
-            (vec![false; index.rows.count()], 0..index.rows.count());
+        let mut is_matched = vec![false; index.rows.count()];
+        let mut remaining = 0..index.rows.count();
         let mut candidate = None;
         Ok(Box::new(move |run| {
-            let (right, mut is_new_row) = (&plan.inputs[1], false);
+            let right = &plan.inputs[1];
+            let mut is_new_row = false;
             while let Some(next_left) = &mut left {
                 while let Some(row) = candidate {
                     run.write(&right.live, index.rows.row(row))?;
@@ -121,10 +123,8 @@ impl Execution {
 
     fn build_index(&mut self, plan: &Plan, outer: Vec<Value>) -> Result<Index> {
         let exprs = &plan.exprs[..plan.exprs.len() / 2];
-        let (rows, keys) = (
-            RowBuffer::new(self.reservation()),
-            KeyTable::new(exprs, self.reservation()),
-        );
+        let rows = RowBuffer::new(self.reservation());
+        let keys = KeyTable::new(exprs, self.reservation());
         let mut index = Index {
             outer,
             rows,
@@ -132,7 +132,8 @@ impl Execution {
             ends: Vec::new(),
             next: Vec::new(),
         };
-        let (mut input, mut key) = (self.open(&plan.inputs[0], None)?, Vec::new());
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut key = Vec::new();
         while input(self)? {
             self.evaluate_into(exprs, &mut key)?;
             let row = index.rows.count();

@@ -38,7 +38,8 @@ impl Execution {
     }
 
     pub(super) fn project(&mut self, plan: Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
-        let (mut input, mut memory) = (self.open(&plan.inputs[0], limit)?, self.reservation());
+        let mut input = self.open(&plan.inputs[0], limit)?;
+        let mut memory = self.reservation();
         Ok(Box::new(move |run| {
             if !input(run)? {
                 return Ok(false);
@@ -54,8 +55,10 @@ impl Execution {
     }
 
     pub(super) fn expand(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let (mut input, mut memory) = (self.open(&plan.inputs[0], None)?, self.reservation());
-        let (mut running, mut number) = (Vec::<Series>::new(), 0);
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut memory = self.reservation();
+        let mut running = Vec::<Series>::new();
+        let mut number = 0;
         Ok(Box::new(move |run| {
             loop {
                 run.session.step()?;
@@ -99,7 +102,8 @@ impl Execution {
         };
         let with_ties = plan.exprs.len() > 2;
         let mut input = self.open(&plan.inputs[0], end.filter(|_| !with_ties))?;
-        let (mut position, mut last_keys) = (0, Vec::new());
+        let mut position = 0;
+        let mut last_keys = Vec::new();
         Ok(Box::new(move |run| {
             if Some(position) == end {
                 return Ok(with_ties

@@ -85,7 +85,8 @@ impl Execution {
                 return Ok(no_rows());
             }
         }
-        let (first, mut constraints) = (plan.slots.first().copied().unwrap_or(0), Vec::new());
+        let first = plan.slots.first().copied().unwrap_or(0);
+        let mut constraints = Vec::new();
         for bound in bounds(&plan) {
             let Some(condition) = self.condition(&bound)? else {
                 return Ok(no_rows());

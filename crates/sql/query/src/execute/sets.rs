@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 impl Execution {
     pub(super) fn distinct(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let (mut seen, mut key) = (KeyTable::new(&plan.exprs, self.reservation()), Vec::new());
+        let mut seen = KeyTable::new(&plan.exprs, self.reservation());
+        let mut key = Vec::new();
         self.keep_rows(&Arc::clone(&plan), move |run| {
             run.evaluate_into(&plan.exprs, &mut key)?;
             Ok(seen.insert(&key)?.1)
@@ -19,10 +20,8 @@ impl Execution {
     }
 
     pub(super) fn append(&mut self, plan: &Plan, limit: Option<usize>) -> Result<Rows> {
-        let (mut input, mut second) = (
-            self.open(&plan.inputs[0], limit)?,
-            Some(Arc::clone(&plan.inputs[1])),
-        );
+        let mut input = self.open(&plan.inputs[0], limit)?;
+        let mut second = Some(Arc::clone(&plan.inputs[1]));
         Ok(Box::new(move |run| {
             while !input(run)? {
                 let Some(second) = second.take() else {
@@ -35,11 +34,9 @@ impl Execution {
     }
 
     pub(super) fn intersect_or_except(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let (mut keys, mut counts, mut key) = (
-            KeyTable::new(&plan.exprs, self.reservation()),
-            Vec::<usize>::new(),
-            Vec::new(),
-        );
+        let mut keys = KeyTable::new(&plan.exprs, self.reservation());
+        let mut counts = Vec::<usize>::new();
+        let mut key = Vec::new();
         let mut right = self.open(&plan.inputs[1], None)?;
         while right(self)? {
             self.evaluate_into(&plan.exprs, &mut key)?;
@@ -70,10 +67,8 @@ impl Execution {
     }
 
     pub(super) fn recursive(&mut self, plan: Arc<Plan>, keeps_duplicates: bool) -> Result<Rows> {
-        let (mut input, mut seen) = (
-            self.open(&plan.inputs[0], None)?,
-            KeyTable::new(&plan.exprs, self.reservation()),
-        );
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut seen = KeyTable::new(&plan.exprs, self.reservation());
         let [mut round, mut previous] = [(); 2].map(|()| RowBuffer::new(self.reservation()));
         Ok(Box::new(move |run| {
             loop {

@@ -13,11 +13,10 @@ impl Execution {
         order: &[Direction],
         limit: Option<usize>,
     ) -> Result<Rows> {
-        let (mut input, mut rows) = (
-            self.open(&plan.inputs[0], None)?,
-            RowBuffer::new(self.reservation()),
-        );
-        let (mut row, mut worst) = (Vec::new(), None);
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut rows = RowBuffer::new(self.reservation());
+        let mut row = Vec::new();
+        let mut worst = None;
         while input(self)? {
             self.evaluate_into(&plan.exprs, &mut row)?;
             if worst.is_some_and(|worst| compare_keys(&row, rows.row(worst), order).is_ge()) {
@@ -63,7 +62,8 @@ impl Execution {
                     continue;
                 }
                 runs[..width].clone_into(&mut first_run);
-                let (mut first, mut second) = (0, width);
+                let mut first = 0;
+                let mut second = width;
                 while first < width {
                     self.session.step()?;
                     let takes_second =

@@ -37,15 +37,14 @@ impl Execution {
             .copied()
             .filter(|slot| !plan.slots.contains(slot))
             .collect();
-        let (mut input, mut rows) = (
-            self.open(&plan.inputs[0], None)?,
-            RowBuffer::new(self.reservation()),
-        );
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut rows = RowBuffer::new(self.reservation());
         while input(self)? {
             let mut row = self.evaluate_all(keys)?;
             for Expr { operands, .. } in &plan.exprs {
                 row.append(&mut self.evaluate_all(&operands[1..4])?);
-                let (arguments, is_wanted) = (&operands[0].operands, row[row.len() - 3].is_true());
+                let arguments = &operands[0].operands;
+                let is_wanted = row[row.len() - 3].is_true();
                 row.append(&mut if is_wanted {
                     self.evaluate_all(arguments)?
                 } else {
@@ -70,7 +69,8 @@ impl Execution {
                 &mut results,
             )?;
         }
-        let (slots, mut positions) = (plan.slots.clone(), positions.into_iter().enumerate());
+        let slots = plan.slots.clone();
+        let mut positions = positions.into_iter().enumerate();
         Ok(Box::new(move |run| {
             let Some((index, position)) = positions.next() else {
                 return Ok(false);
@@ -87,7 +87,8 @@ impl Execution {
         partition: &Partition<'_>,
         results: &mut RowBuffer,
     ) -> Result<()> {
-        let (mut passes, mut first_input) = (Vec::new(), plan.exprs[0].window_keys().0.len());
+        let mut passes = Vec::new();
+        let mut first_input = plan.exprs[0].window_keys().0.len();
         for expr in &plan.exprs {
             let (Op::Window { frame, .. }, call) = (&expr.op, &expr.operands[0]) else {
                 continue;
@@ -157,11 +158,9 @@ impl<'a> Pass<'a> {
     }
 
     fn value(&self, function: WindowFunction, index: usize) -> Result<Value> {
-        let (partition, count, arguments) = (
-            self.partition,
-            self.partition.count(),
-            self.arguments(index),
-        );
+        let partition = self.partition;
+        let count = self.partition.count();
+        let arguments = self.arguments(index);
         let ordinal = |index: usize| Value::Int(index as i64 + 1);
         let value_at = |index: Option<usize>| index.map(|index| self.arguments(index)[0].clone());
         let frame = || self.frame(index).map(|ranges| ranges.into_iter().flatten());
@@ -185,7 +184,8 @@ impl<'a> Pass<'a> {
                     )
                 }
                 Value::Int(buckets) => {
-                    let (size, larger) = (count / buckets as usize, count % buckets as usize);
+                    let size = count / buckets as usize;
+                    let larger = count % buckets as usize;
                     ordinal(if index < larger * (size + 1) {
                         index / (size + 1)
                     } else {

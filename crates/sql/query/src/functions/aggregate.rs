@@ -63,7 +63,8 @@ impl State {
                 value.heap_bytes()
             }
         };
-        let (items, bytes) = (self.items.len(), size(&self.value));
+        let items = self.items.len();
+        let bytes = size(&self.value);
         self.count += 1;
         (aggregate.transition)(self, call)?;
         let added = if self.items.len() > items {

@@ -229,11 +229,9 @@ fn to_string(call: &Call<'_>) -> Result<Value> {
 }
 
 fn series(call: &Call<'_>) -> Result<Series> {
-    let (step, end, zone) = (
-        call.get(2).cloned().unwrap_or(Value::Int(1)),
-        call[1].clone(),
-        call.zone_of(0),
-    );
+    let step = call.get(2).cloned().unwrap_or(Value::Int(1));
+    let end = call[1].clone();
+    let zone = call.zone_of(0);
     let direction = match &step {
         Value::Interval(step) => step.span().cmp(&0),
         step => step.as_decimal().compare(&0.into()),

@@ -71,7 +71,8 @@ fn extract(call: &Call<'_>) -> Result<Value> {
     let field = field
         .or_else(|| Some(interval::unit(call.text(0))?.0))
         .ok_or_else(|| unrecognized(call))?;
-    let (number, is_exact) = (call.int(1), call.expr.kind == Type::Numeric);
+    let number = call.int(1);
+    let is_exact = call.expr.kind == Type::Numeric;
     let result = match (&call[1], field) {
         (value, _) if is_infinite(value) => None,
         (Value::Interval(interval), _) => interval_field(*interval, field),
@@ -174,10 +175,8 @@ fn truncate(call: &Call<'_>, zone: &Zone) -> Result<Value> {
         [0, 1, _] => days,
         [0, ..] => days - weekday(days),
         [months, ..] => {
-            let (date, first_year) = (
-                Date::from_days(days),
-                i64::from(matches!(unit, "century" | "millennium")),
-            );
+            let date = Date::from_days(days);
+            let first_year = i64::from(matches!(unit, "century" | "millennium"));
             month_start(
                 first_year,
                 (12 * (date.year - first_year) + date.month - 1).div_euclid(months) * months + 1,

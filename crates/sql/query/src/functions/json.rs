@@ -254,7 +254,8 @@ pub(super) fn checked_document(call: &Call<'_>, json: Json) -> Result<Value> {
 
 /// Converts all arguments to `jsonb`.
 fn documents(call: &Call<'_>) -> Result<Vec<Json>> {
-    let (mut all, mut bytes) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut bytes = 0;
     for (value, operand) in call.iter().zip(call.expr.operands.iter().cycle()) {
         let json = to_document(call, value, operand.kind)?;
         bytes += json.heap_bytes();
@@ -399,7 +400,8 @@ fn any_key(call: &Call<'_>, is_present: bool) -> Result<bool> {
 
 /// Only at the top does an array contain a bare scalar.
 fn document_contains(call: &Call<'_>, whole: &Value, part: &Value) -> Result<Value> {
-    let (whole, part) = (whole.as_json(), part.as_json());
+    let whole = whole.as_json();
+    let part = part.as_json();
     any_contains(
         call,
         if part.is_scalar() {

@@ -77,7 +77,8 @@ fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
 
 fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
     let json = container(call)?;
-    let (mut items, mut entries) = (json.items().to_vec(), json.entries().to_vec());
+    let mut items = json.items().to_vec();
+    let mut entries = json.entries().to_vec();
     for key in keys.iter().filter(|key| !key.is_null()).map(Value::as_str) {
         call.session.steps(items.len() + entries.len())?;
         items.retain(|item| !is_string(item, key));
@@ -174,12 +175,11 @@ fn pretty(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
         Json::Object { .. } => (String::from('{'), "}"),
         _ => return Ok(json.to_string()),
     };
-    let (inner, entries) = (
-        format!("{new_line}    "),
-        json.entries()
-            .iter()
-            .map(|(key, value)| (quote(key) + ": ", value)),
-    );
+    let inner = format!("{new_line}    ");
+    let entries = json
+        .entries()
+        .iter()
+        .map(|(key, value)| (quote(key) + ": ", value));
     for (index, (label, value)) in json
         .items()
         .iter()

@@ -81,7 +81,8 @@ fn convert(call: &Call<'_>, document: Value, kind: Type) -> Result<Value> {
             )
         }
         _ => {
-            let (text, modifier) = (as_text(document)?, call.expr.modifier);
+            let text = as_text(document)?;
+            let modifier = call.expr.modifier;
             let value = call.session.cast(&text, Type::Text, kind, modifier)?;
             // Only an explicit cast may cut a string.
             if matches!(kind, Type::Varchar | Type::Bpchar)

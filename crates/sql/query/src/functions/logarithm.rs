@@ -97,14 +97,12 @@ fn natural_logarithm(call: &Call<'_>) -> Result<Value> {
 fn logarithm(call: &Call<'_>) -> Result<Value> {
     check_positive(call)?;
     call.session.steps(SERIES_STEPS)?;
-    let (base, number) = (
-        if call.len() == 2 {
-            call[0].as_decimal().into_owned()
-        } else {
-            10.into()
-        },
-        call[call.len() - 1].as_decimal(),
-    );
+    let base = if call.len() == 2 {
+        call[0].as_decimal().into_owned()
+    } else {
+        10.into()
+    };
+    let number = call[call.len() - 1].as_decimal();
     let scale = result_scale(
         digits_of_ln(&number)? - digits_of_ln(&base)?,
         base.scale().max(number.scale()),
@@ -143,13 +141,11 @@ fn power(call: &Call<'_>) -> Result<Value> {
     if let Some(count) = small
         && count.unsigned_abs() as usize * (base.precision() + base.scale() as usize) < 2000
     {
-        let (product, one) = (
-            Decimal::from_bigint(
-                base.unscaled().pow(count.unsigned_abs()),
-                base.scale() * count.abs(),
-            ),
-            1.into(),
+        let product = Decimal::from_bigint(
+            base.unscaled().pow(count.unsigned_abs()),
+            base.scale() * count.abs(),
         );
+        let one = 1.into();
         let (dividend, divisor) = if count < 0 {
             (&one, &product)
         } else {
@@ -217,7 +213,9 @@ fn exp(number: &Decimal, scale: i32) -> Result<Decimal> {
     }
     let working = scale + digits.max(0) + GUARD_DIGITS;
     let (number, one) = fixed_point(number, working)?;
-    let (mut sum, mut term, mut index) = (one.clone(), one.clone(), 0_u64);
+    let mut sum = one.clone();
+    let mut term = one.clone();
+    let mut index = 0_u64;
     while term.bits() > 0 {
         index += 1;
         term = &term * &number / &one / (index << HALVINGS);
@@ -232,12 +230,15 @@ fn exp(number: &Decimal, scale: i32) -> Result<Decimal> {
 /// Takes roots until the number is near 1, and sums the series of the inverse hyperbolic tangent. It does not round.
 fn ln(number: &Decimal, scale: i32) -> Result<Decimal> {
     let working = scale + number.scale() + GUARD_DIGITS;
-    let ((mut number, one), mut factor) = (fixed_point(number, working)?, 2_u64);
+    let (mut number, one) = fixed_point(number, working)?;
+    let mut factor = 2_u64;
     while (&number - &one).bits() + 5 > one.bits() {
         (number, factor) = ((&number * &one).sqrt(), 2 * factor);
     }
     let mut term = (&number - &one) * &one / (&number + &one);
-    let (square, mut sum, mut divisor) = (&term * &term / &one, BigInt::ZERO, 1_u64);
+    let square = &term * &term / &one;
+    let mut sum = BigInt::ZERO;
+    let mut divisor = 1_u64;
     while term.bits() > 0 {
         sum += &term / divisor;
         (term, divisor) = (&term * &square / &one, divisor + 2);

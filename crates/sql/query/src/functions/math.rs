@@ -261,7 +261,8 @@ fn divisor(call: &Call<'_>) -> Result<i64> {
 
 /// Shifts wrap around, as in C.
 fn shift(call: &Call<'_>, shift: fn(i64, u32) -> i64) -> Result<Value> {
-    let (number, distance) = (call.int(0), call.int(1) as u32);
+    let number = call.int(0);
+    let distance = call.int(1) as u32;
     Ok(Value::Int(match call.expr.kind {
         Type::Int2 => (shift(number, distance % 32) as i16).into(),
         Type::Int4 => (shift(number, distance % 32) as i32).into(),
@@ -278,7 +279,8 @@ fn gcd(left: i64, right: i64) -> i64 {
 }
 
 fn lcm(call: &Call<'_>) -> Result<Value> {
-    let (left, right) = (call.int(0), call.int(1));
+    let left = call.int(0);
+    let right = call.int(1);
     let product = i128::from(left) * i128::from(right);
     call.integer(
         product
@@ -334,7 +336,8 @@ fn unary(call: &Call<'_>, function: fn(f64) -> f64) -> Result<Value> {
 }
 
 fn width_bucket(call: &Call<'_>) -> Result<Value> {
-    let (direction, buckets) = (call[1].cmp(&call[2]), call.int(3));
+    let direction = call[1].cmp(&call[2]);
+    let buckets = call.int(3);
     if buckets <= 0
         || direction.is_eq()
         || call.float(0).is_nan()

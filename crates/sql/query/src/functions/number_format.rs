@@ -25,7 +25,8 @@ fn to_char(call: &Call<'_>) -> Result<Value> {
         .to_ascii_uppercase()
         .replace('G', ",")
         .replace('D', ".");
-    let (is_padded, template) = (!template.contains("FM"), template.replace("FM", ""));
+    let is_padded = !template.contains("FM");
+    let template = template.replace("FM", "");
     let body = template.trim_matches(['$', '%', ' ']);
     let (whole, fraction) = body.split_once('.').unwrap_or((body, ""));
     let only = |text: &str, allowed: &str| text.chars().all(|next| allowed.contains(next));
@@ -111,7 +112,8 @@ fn fill(number: &str, [whole, fraction]: [&str; 2], is_padded: bool) -> (String,
 }
 
 fn size_pretty(call: &Call<'_>) -> Result<Value> {
-    let (mut size, mut unit) = (call[0].as_decimal().into_owned(), "bytes");
+    let mut size = call[0].as_decimal().into_owned();
+    let mut unit = "bytes";
     for (power, larger) in (1..).zip(["kB", "MB", "GB", "TB", "PB"]) {
         if size.to_f64().abs() >= 10_240.0 {
             (size, unit) = (

@@ -93,7 +93,9 @@ pub(super) const FUNCTIONS: Entries = &[
 
 /// After a mismatch, the last `%` takes one more character. Earlier ones never need to.
 fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<bool> {
-    let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
+    let mut text = text.chars();
+    let mut pattern = pattern.chars();
+    let mut retry = None;
     loop {
         let is_match = match pattern.next() {
             Some('%') if pattern.as_str().is_empty() => return Ok(true),
@@ -129,8 +131,9 @@ fn ilike(call: &Call<'_>) -> Result<bool> {
 
 /// Rewrites a pattern so that its escape character is the backslash. `convert` writes the other characters.
 fn with_backslash(call: &Call<'_>, convert: &mut dyn FnMut(char, &mut String)) -> Result<String> {
-    let (escape, mut characters, mut out) =
-        (call.text_or(1, "\\"), call.text(0).chars(), String::new());
+    let escape = call.text_or(1, "\\");
+    let mut characters = call.text(0).chars();
+    let mut out = String::new();
     if escape.chars().count() > 1 {
         fail!(
             INVALID_ESCAPE_SEQUENCE,
@@ -195,7 +198,9 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
         ("[:upper:]", r"\p{Uppercase}"),
         ("[:lower:]", r"\p{Lowercase}"),
     ];
-    let (mut out, mut rest, mut is_in_class) = ("(?s)".to_owned(), pattern, false);
+    let mut out = "(?s)".to_owned();
+    let mut rest = pattern;
+    let mut is_in_class = false;
     for flag in flags.chars() {
         out.push_str(match flag {
             'g' => "",
@@ -251,7 +256,8 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
 
 /// Compiles the second argument.
 fn regex(call: &Call<'_>, flags: &str) -> Result<Arc<Regex>> {
-    let (pattern, mut cache) = (call.text(1), call.session.regexes.borrow_mut());
+    let pattern = call.text(1);
+    let mut cache = call.session.regexes.borrow_mut();
     if let Some((.., regex)) = cache
         .iter()
         .find(|entry| entry.0 == pattern && entry.1 == flags)
@@ -305,12 +311,10 @@ fn matches<'a>(
     call: &Call<'a>,
     flags: &str,
 ) -> Result<impl Iterator<Item = Result<Captures<'a, str>>> + use<'a>> {
-    let (regex, text, is_global, mut position) = (
-        regex(call, flags)?,
-        call.text(0),
-        flags.contains('g'),
-        Some(0),
-    );
+    let regex = regex(call, flags)?;
+    let text = call.text(0);
+    let is_global = flags.contains('g');
+    let mut position = Some(0);
     Ok(std::iter::from_fn(move || {
         let found = regex
             .captures_from_pos(text, position.take()?)
@@ -361,9 +365,12 @@ fn all_matches(call: &Call<'_>, flags: &str) -> Result<Value> {
 }
 
 fn replace(call: &Call<'_>) -> Result<Value> {
-    let (text, mut out, mut copied) = (call.text(0), String::new(), 0);
+    let text = call.text(0);
+    let mut out = String::new();
+    let mut copied = 0;
     for found in matches(call, call.text(3))? {
-        let (found, mut rest) = (found?, call.text(2));
+        let found = found?;
+        let mut rest = call.text(2);
         out.push_str(&text[copied..span(&found).0]);
         copied = span(&found).1;
         while let Some((literal, after)) = rest.split_once('\\') {
@@ -382,7 +389,9 @@ fn replace(call: &Call<'_>) -> Result<Value> {
 }
 
 fn split(call: &Call<'_>) -> Result<Value> {
-    let (text, mut parts, mut copied) = (call.text(0), Vec::new(), 0);
+    let text = call.text(0);
+    let mut parts = Vec::new();
+    let mut copied = 0;
     for found in matches(call, &format!("g{}", plain_flags(call, 2)?))? {
         let (start, end) = span(&found?);
         if start < text.len() && end > copied {

@@ -67,7 +67,9 @@ fn parse_ident(call: &Call<'_>) -> Result<Value> {
 }
 
 fn format(call: &Call<'_>) -> Result<Value> {
-    let (mut out, mut rest, mut index) = (String::new(), call.text(0), 0);
+    let mut out = String::new();
+    let mut rest = call.text(0);
+    let mut index = 0;
     while let Some((literal, after)) = rest.split_once('%') {
         out.push_str(literal);
         let (options, after) = after.split_at(

@@ -75,7 +75,8 @@ impl Session {
 
     /// Makes an array within the limits.
     pub(super) fn collect(&self, values: &mut dyn Iterator<Item = Result<Value>>) -> Result<Value> {
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for value in values {
             let value = value?;
             bytes += 2 * size_of::<Value>() + value.heap_bytes();

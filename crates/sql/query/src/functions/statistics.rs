@@ -65,11 +65,9 @@ fn add_exact(state: &mut State, call: &Call<'_>) -> Result<()> {
 }
 
 fn exact_variance(state: &State, call: &Call<'_>) -> Result<Value> {
-    let (sum, squares, count) = (
-        call[0].as_decimal(),
-        call[1].as_decimal(),
-        state.count.into(),
-    );
+    let sum = call[0].as_decimal();
+    let squares = call[1].as_decimal();
+    let count = state.count.into();
     let spread = numeric::subtract(
         &numeric::multiply(&count, &squares)?,
         &numeric::multiply(&sum, &sum)?,
@@ -92,15 +90,11 @@ fn exact_deviation(state: &State, call: &Call<'_>) -> Result<Value> {
 /// Keeps the sums of x and y and of the products of their deviations, by the method of Youngs and Cramer.
 fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
     state.items.resize(5, Value::Float(0.0));
-    let (x, y, count) = (
-        call.float(call.len() - 1),
-        call.float(0),
-        state.count as f64,
-    );
-    let (dx, dy) = (
-        x * count - (state.items[0].as_float() + x),
-        y * count - (state.items[1].as_float() + y),
-    );
+    let x = call.float(call.len() - 1);
+    let y = call.float(0);
+    let count = state.count as f64;
+    let dx = x * count - (state.items[0].as_float() + x);
+    let dy = y * count - (state.items[1].as_float() + y);
     let pairs = (count * (count - 1.0)).max(1.0);
     // PostgreSQL divides for one variable and multiplies for two, which rounds differently.
     let share = |product: f64| {
@@ -137,10 +131,8 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
 }
 
 fn moment(state: &State, call: &Call<'_>) -> Result<Value> {
-    let ([x, y, xx, yy, xy], count) = (
-        [0, 1, 2, 3, 4].map(|index| call.float(index)),
-        state.count as f64,
-    );
+    let [x, y, xx, yy, xy] = [0, 1, 2, 3, 4].map(|index| call.float(index));
+    let count = state.count as f64;
     let ratio = |dividend: f64, divisor: f64| (divisor != 0.0).then(|| dividend / divisor);
     let covariance = ratio(xy, degrees_of_freedom(state, call) as f64);
     Ok(match call.expr.function().name.as_str() {

@@ -30,7 +30,8 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
             .map(|form| form.signature.parameters.as_slice()),
     );
     overloads.find_map(|declared| {
-        let (mut columns, mut parameters) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut parameters = Vec::new();
         for (index, argument) in arguments.iter().enumerate() {
             let (kind, pattern) = match (
                 argument.kind,

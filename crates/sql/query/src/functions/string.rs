@@ -206,7 +206,8 @@ fn initcap(call: &Call<'_>) -> Result<Value> {
 fn is_trimmed(call: &Call<'_>) -> impl Fn(char) -> bool {
     /// Searching a longer list for each character would take quadratic time.
     const MAX_SEARCHED_BYTES: usize = 256;
-    let (characters, mut set) = (call.text_or(1, " "), BTreeSet::<char>::new());
+    let characters = call.text_or(1, " ");
+    let mut set = BTreeSet::<char>::new();
     if characters.len() > MAX_SEARCHED_BYTES {
         set.extend(characters.chars());
     }
@@ -264,10 +265,8 @@ fn split<'t>(text: &'t str, separator: &'t str) -> impl Iterator<Item = &'t str>
 }
 
 fn pad<'a>(call: &Call<'a>) -> Result<(&'a str, String)> {
-    let (text, length) = (
-        split_after(call.text(0), call.int(1)).0,
-        call.int(1).max(0) as usize,
-    );
+    let text = split_after(call.text(0), call.int(1)).0;
+    let length = call.int(1).max(0) as usize;
     call.check_size(4 * length)?;
     Ok((
         text,
@@ -280,7 +279,8 @@ fn pad<'a>(call: &Call<'a>) -> Result<(&'a str, String)> {
 }
 
 fn substring(call: &Call<'_>) -> Result<Value> {
-    let (start, length) = (call.int(1) - 1, call.int_or(2, i64::MAX / 2));
+    let start = call.int(1) - 1;
+    let length = call.int_or(2, i64::MAX / 2);
     if length < 0 {
         fail!(SUBSTRING_ERROR, "negative substring length not allowed");
     }
@@ -297,11 +297,9 @@ fn substring(call: &Call<'_>) -> Result<Value> {
 }
 
 fn overlay(call: &Call<'_>) -> Result<Value> {
-    let (text, start, length) = (
-        call.text(0),
-        call.int(2) - 1,
-        call.int_or(3, call.text(1).chars().count() as i64),
-    );
+    let text = call.text(0);
+    let start = call.int(2) - 1;
+    let length = call.int_or(3, call.text(1).chars().count() as i64);
     if start < 0 {
         fail!(SUBSTRING_ERROR, "negative substring length not allowed");
     }
@@ -315,7 +313,9 @@ fn overlay(call: &Call<'_>) -> Result<Value> {
 }
 
 fn translate(call: &Call<'_>) -> Result<Value> {
-    let (mut out, from, to) = (String::new(), call.text(1), call.text(2));
+    let mut out = String::new();
+    let from = call.text(1);
+    let to = call.text(2);
     for next in call.text(0).chars() {
         call.session.steps(from.len() / 16)?;
         out.extend(
@@ -379,10 +379,8 @@ fn chr(call: &Call<'_>) -> Result<Value> {
 }
 
 fn random_uuid(call: &Call<'_>) -> Result<Value> {
-    let (with_version, with_variant) = (
-        (call.random() & !0xf000) | 0x4000,
-        (call.random() >> 2) | (1 << 63),
-    );
+    let with_version = (call.random() & !0xf000) | 0x4000;
+    let with_variant = (call.random() >> 2) | (1 << 63);
     Value::parse(
         &format!("{with_version:016x}{with_variant:016x}"),
         Type::Uuid,

@@ -219,7 +219,8 @@ fn overlaps(call: &Call<'_>) -> Result<Value> {
             (end, start)
         })
     };
-    let (left, right) = (period(0)?, period(2)?);
+    let left = period(0)?;
+    let right = period(2)?;
     let (first, second) = if left <= right {
         (left, right)
     } else {
@@ -247,10 +248,8 @@ fn age(call: &Call<'_>) -> Result<Value> {
         .map(calendar::split)
         .map(|(days, time)| (Date::from_days(days), time));
     let (borrowed, micros) = calendar::split(later_time - earlier_time);
-    let (days, month) = (
-        later.day - earlier.day + borrowed,
-        calendar::month_length(earlier.year, earlier.month),
-    );
+    let days = later.day - earlier.day + borrowed;
+    let month = calendar::month_length(earlier.year, earlier.month);
     let months = 12 * (later.year - earlier.year) + later.month - earlier.month;
     let parts = if days < 0 {
         [months - 1, days + month, micros]
@@ -309,11 +308,9 @@ fn make_days(call: &Call<'_>) -> Result<i64> {
 }
 
 fn make_time(fields: &[Value]) -> Result<i64> {
-    let (hours, minutes, micros) = (
-        fields[0].as_int(),
-        fields[1].as_int(),
-        micros(fields[2].as_float())?,
-    );
+    let hours = fields[0].as_int();
+    let minutes = fields[1].as_int();
+    let micros = micros(fields[2].as_float())?;
     let is_valid =
         (0..=24).contains(&hours) && (0..60).contains(&minutes) && (0..=MINUTE).contains(&micros);
     is_valid

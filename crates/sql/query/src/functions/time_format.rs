@@ -107,7 +107,8 @@ fn write(call: &Call<'_>) -> Result<Value> {
             }
         }
         value => {
-            let (zone, instant) = (call.zone_of(0), value.as_int());
+            let zone = call.zone_of(0);
+            let instant = value.as_int();
             let (days, time) = calendar::split(zone.to_local(instant));
             let abbreviation = if call.kind(0) == Type::TimestampTz {
                 zone.abbreviation(instant)
@@ -156,11 +157,9 @@ fn in_case_of(keyword: &str, word: &str) -> String {
 
 impl Moment {
     fn number(&self, item: &Item<'_>) -> Option<String> {
-        let (field, time, length) = (
-            |name| date_field(self.days?, name),
-            self.time,
-            item.keyword.len(),
-        );
+        let field = |name| date_field(self.days?, name);
+        let time = self.time;
+        let length = item.keyword.len();
         let year = |year: i64| {
             (
                 if length < 4 {
@@ -225,10 +224,8 @@ impl Moment {
     }
 
     fn word(&self, item: &Item<'_>) -> Option<String> {
-        let (is_pm, is_ad) = (
-            usize::from(self.time / HOUR % 24 >= 12),
-            usize::from(self.date.year > 0),
-        );
+        let is_pm = usize::from(self.time / HOUR % 24 >= 12);
+        let is_ad = usize::from(self.date.year > 0);
         let (month, day) = self
             .days
             .map(|days| {
@@ -401,10 +398,8 @@ impl Reader<'_> {
                 self.offset = Some((sign, hours + self.number(2, 59)? * MINUTE));
             }
             keyword => {
-                let (digits, before) = (
-                    fraction_digits(keyword).ok_or_else(|| unsupported(item))?,
-                    self.rest.len(),
-                );
+                let digits = fraction_digits(keyword).ok_or_else(|| unsupported(item))?;
+                let before = self.rest.len();
                 self.micros += self.number(width(digits as usize), 10_i64.pow(digits) - 1)?
                     * SECOND
                     / 10_i64.pow((before - self.rest.len()) as u32);

@@ -14,7 +14,8 @@ pub(super) fn split_row_equality(condition: &mut Expr) {
             .iter()
             .all(|side| matches!(side.op, Op::Row(_)))
     {
-        let (left, right) = (condition.operands.remove(0), condition.operands.remove(0));
+        let left = condition.operands.remove(0);
+        let right = condition.operands.remove(0);
         let equality = |(left, right)| {
             Expr::new(
                 Op::Compare(Comparison::Equal),

@@ -33,7 +33,9 @@ impl Program {
         if kind == JoinKind::Right {
             plan.inputs.reverse();
         }
-        let (right, left, mut on) = (plan.pop_input(), plan.pop_input(), conjuncts(plan.exprs));
+        let right = plan.pop_input();
+        let left = plan.pop_input();
+        let mut on = conjuncts(plan.exprs);
         let nullable = right.written_slots();
         if kind == JoinKind::Full {
             let keys = extract_keys(&mut on, &nullable);
@@ -81,8 +83,10 @@ impl Program {
     }
 
     fn inner_join(&mut self, plan: Plan, mut conditions: Vec<Expr>, frequency: Frequency) -> Plan {
-        let (mut pending, mut available) = (plan.written_slots(), Slots::new());
-        let (mut inputs, mut joined) = (Vec::new(), None);
+        let mut pending = plan.written_slots();
+        let mut available = Slots::new();
+        let mut inputs = Vec::new();
+        let mut joined = None;
         flatten(plan, &mut inputs, &mut conditions);
         let volatile = extract(&mut conditions, &Expr::is_volatile);
         conditions.append(&mut carry_constants(&conditions, &conditions));

@@ -138,7 +138,8 @@ impl Program {
     }
 
     pub(super) fn index(&mut self, plan: Plan, conditions: Vec<Expr>, keys: Vec<Expr>) -> Plan {
-        let (id, outer) = (self.index_count, plan.outer_slots());
+        let id = self.index_count;
+        let outer = plan.outer_slots();
         self.index_count += 1;
         let frequency = if outer.is_empty() {
             Frequency::Once
@@ -185,7 +186,8 @@ pub(super) fn extract_keys(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr>
             is_inner(&equality.operands[*side]) && is_outer(&equality.operands[1 - side])
         })
     };
-    let (mut keys, mut probes) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut probes = Vec::new();
     for mut condition in take(conditions) {
         if condition.op == Op::Compare(Comparison::Equal)
             && !condition.is_volatile()

@@ -170,7 +170,8 @@ impl Parser<'_> {
         for _ in names {
             arguments.push(self.literal(Value::Int(0), Type::Int4)?);
         }
-        let (mut given, mut has_names) = (names.map(|_| false), false);
+        let mut given = names.map(|_| false);
+        let mut has_names = false;
         for position in 0..names.len() {
             let at = self.at();
             let named = names.iter().position(|name| {
@@ -237,11 +238,10 @@ impl Parser<'_> {
             ("range", FrameUnit::Range),
             ("groups", FrameUnit::Groups),
         ]) {
-            let (has_end, at) = (self.eat("between"), self.at());
-            let (start, mut end) = (
-                self.frame_bound(&mut window.offsets[0])?,
-                FrameBound::CurrentRow,
-            );
+            let has_end = self.eat("between");
+            let at = self.at();
+            let start = self.frame_bound(&mut window.offsets[0])?;
+            let mut end = FrameBound::CurrentRow;
             if has_end {
                 self.expect("and")?;
                 end = self.frame_bound(&mut window.offsets[1])?;

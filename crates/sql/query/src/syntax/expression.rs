@@ -82,7 +82,8 @@ impl Parser<'_> {
             Precedence::Other => Precedence::Other,
             _ => return self.primary().and_then(|node| self.selectors(node)),
         };
-        let (operator, operand) = (self.operator()?, self.expression_above(floor)?);
+        let operator = self.operator()?;
+        let operand = self.expression_above(floor)?;
         match &operand.form {
             Form::Number(text) if operator == "-" => {
                 let negated = text
@@ -107,7 +108,8 @@ impl Parser<'_> {
     }
 
     fn infix(&mut self, left: Node) -> Result<Node> {
-        let (at, precedence) = (self.at(), self.precedence());
+        let at = self.at();
+        let precedence = self.precedence();
         match precedence {
             Precedence::Or | Precedence::And => {
                 let (word, form) = if precedence == Precedence::Or {
@@ -179,7 +181,8 @@ impl Parser<'_> {
     }
 
     fn is_test(&mut self, left: Node) -> Result<Node> {
-        let (at, mut operands) = (self.at(), vec![left]);
+        let at = self.at();
+        let mut operands = vec![left];
         if let Some(is_null) = self.choose(&[
             ("is null", true),
             ("isnull", true),
@@ -243,7 +246,8 @@ impl Parser<'_> {
         ]) {
             return self.right_operand(left, operator.to_owned(), Precedence::Pattern, at);
         }
-        let (is_negated, mut operands) = (self.eat("not"), vec![left]);
+        let is_negated = self.eat("not");
+        let mut operands = vec![left];
         let form = if self.eat("between") {
             let is_symmetric = !self.eat("asymmetric") && self.eat("symmetric");
             operands.push(self.expression_above(Precedence::Is)?);
@@ -370,7 +374,8 @@ impl Parser<'_> {
     /// Reads the subscripts and the fields after a value.
     fn selectors(&mut self, mut node: Node) -> Result<Node> {
         while matches!(self.peek(0), "." | "[") {
-            let (at, mut operands) = (node.at, vec![node]);
+            let at = node.at;
+            let mut operands = vec![node];
             let form = if self.eat(". *") {
                 Form::Star(Vec::new())
             } else if self.eat(".") {

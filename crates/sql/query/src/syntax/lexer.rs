@@ -43,7 +43,8 @@ const MAX_OPERATOR_BYTES: usize = 63;
 
 /// Returns the tokens of a text, without its comments.
 pub fn tokenize(text: &str) -> Result<Vec<Token>> {
-    let (mut tokens, mut end) = (Vec::<Token>::new(), 0);
+    let mut tokens = Vec::<Token>::new();
+    let mut end = 0;
     loop {
         let start = end + blank_length(&text[end..]).map_err(|error| error.at(end))?;
         if start == text.len() {
@@ -91,7 +92,8 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
 
 /// The length of the white space and the comments at the start.
 fn blank_length(text: &str) -> Result<usize> {
-    let (mut length, mut depth) = (0, 0);
+    let mut length = 0;
+    let mut depth = 0;
     loop {
         let (step, nesting) = match (&text.as_bytes()[length..], depth) {
             ([b'/', b'*', ..], _) => (2, 1),
@@ -195,7 +197,8 @@ fn operator_length(bytes: &[u8]) -> usize {
 
 fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, String, usize)> {
     let quote = bytes[prefix];
-    let (mut content, mut length) = (Vec::new(), prefix + 1);
+    let mut content = Vec::new();
+    let mut length = prefix + 1;
     loop {
         length += match &bytes[length..] {
             [] => fail!(

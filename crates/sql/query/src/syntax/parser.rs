@@ -29,7 +29,8 @@ pub(super) struct Parser<'a> {
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Result<Self> {
         let tokens = tokenize(text)?;
-        let (mut spans, mut open) = (vec![0; tokens.len()], Vec::new());
+        let mut spans = vec![0; tokens.len()];
+        let mut open = Vec::new();
         for (index, token) in tokens
             .iter()
             .enumerate()

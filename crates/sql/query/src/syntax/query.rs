@@ -26,7 +26,8 @@ const JOINS: &[(&str, JoinKind)] = &[
 impl Parser<'_> {
     pub(super) fn query(&mut self) -> Result<Query> {
         // Each query of `WITH` can run inside the next, so their heights add up.
-        let (mut with, mut height) = (Vec::new(), 0);
+        let mut with = Vec::new();
+        let mut height = 0;
         if let Some(may_recurse) = self.choose(&[("with recursive", true), ("with", false)]) {
             while with.is_empty() || self.eat(",") {
                 let (table, own) = self
@@ -144,7 +145,8 @@ impl Parser<'_> {
     ) -> Result<Query> {
         let mut left = side(self)?;
         while let Some(operator) = self.choose(operators) {
-            let (keeps_duplicates, at) = (!self.eat("distinct") && self.eat("all"), left.at);
+            let keeps_duplicates = !self.eat("distinct") && self.eat("all");
+            let at = left.at;
             left = Query::new(
                 Body::SetOperation {
                     operator,
@@ -297,7 +299,8 @@ impl Parser<'_> {
     }
 
     fn grouping_set(&mut self, keys: &mut Vec<Node>) -> Result<Vec<usize>> {
-        let (first, is_list) = (keys.len(), self.peek(0) == "(");
+        let first = keys.len();
+        let is_list = self.peek(0) == "(";
         self.count_relation()?;
         if !self.eat("( )") {
             match self.expression()? {
@@ -361,7 +364,8 @@ impl Parser<'_> {
     fn table(&mut self) -> Result<FromItem> {
         self.count_relation()?;
         let is_lateral = !self.eat("only") && self.eat("lateral");
-        let (at, mut alias) = (self.at(), None);
+        let at = self.at();
+        let mut alias = None;
         let source = if self.eat("(") {
             let source = if self.is_at_query() {
                 Source::Subquery {
@@ -414,7 +418,8 @@ impl Parser<'_> {
     }
 
     fn alias(&mut self) -> Result<Alias> {
-        let (at, name) = (self.at(), self.name()?);
+        let at = self.at();
+        let name = self.name()?;
         let columns = if self.peek(0) == "(" {
             self.list_in_parentheses(Self::name)?
         } else {
@@ -430,7 +435,8 @@ impl Parser<'_> {
 
     /// The columns of a function can have types, and then the name is optional.
     fn function_alias(&mut self, function: &str) -> Result<Alias> {
-        let (at, has_name) = (self.at(), self.peek(0) != "(");
+        let at = self.at();
+        let has_name = self.peek(0) != "(";
         if has_name && (self.peek(1) != "(" || matches!(self.peek(3), "," | ")")) {
             return self.alias();
         }

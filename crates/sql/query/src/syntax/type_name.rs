@@ -108,7 +108,8 @@ impl Parser<'_> {
         if let Some(kind) = self.choose(SQL_NAMES) {
             return Ok(kind);
         }
-        let (at, path) = (self.at(), self.path()?.join("."));
+        let at = self.at();
+        let path = self.path()?.join(".");
         match path.strip_prefix("pg_catalog.").unwrap_or(&path) {
             "information_schema.sql_identifier" => Ok(Type::Name),
             "information_schema.character_data" | "information_schema.yes_or_no" => {
@@ -133,7 +134,8 @@ impl Parser<'_> {
 
     /// Reads a literal such as `DATE '2020-01-01'`, if one comes next.
     pub(super) fn typed_literal(&mut self) -> Result<Option<Node>> {
-        let (start, at) = (self.position, self.at());
+        let start = self.position;
+        let at = self.at();
         let is_certain = self.kind(1) == Some(TokenKind::String);
         if !is_certain
             && self.peek(0) != "pg_catalog"
@@ -155,7 +157,8 @@ impl Parser<'_> {
                 return Ok(None);
             }
         };
-        let (text_at, text) = (self.at(), self.advance());
+        let text_at = self.at();
+        let text = self.advance();
         let mut form = Form::Literal(Value::text(&text), Type::Unknown);
         if kind == Type::Interval
             && let Some((unit, length)) = interval::unit(self.peek(0))

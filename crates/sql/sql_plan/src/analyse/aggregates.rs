@@ -143,7 +143,8 @@ fn unfiltered(
     scope: &Scope<'_>,
 ) -> Result<(Aggregation, usize)> {
     let function = functions.find(&call.name)?;
-    let (mut arguments, mut values) = (Vec::new(), Vec::new());
+    let mut arguments = Vec::new();
+    let mut values = Vec::new();
     for argument in &call.arguments {
         let program = compile(argument, scope)?;
         arguments.push(program.kind.clone().map_or(Argument::Null, Argument::Value));

@@ -24,7 +24,8 @@ impl Criteria {
     }
 
     pub(crate) fn equality(&self) -> Expression {
-        let (left, right) = (Box::new(self.left.clone()), Box::new(self.right.clone()));
+        let left = Box::new(self.left.clone());
+        let right = Box::new(self.right.clone());
         Expression::Comparison {
             operator: Comparison::Equal,
             left,
@@ -41,7 +42,8 @@ impl Criteria {
 
 /// Returns the conditions that AND combines.
 pub(crate) fn conjuncts(condition: &Expression) -> Vec<&Expression> {
-    let (mut pending, mut all) = (vec![condition], Vec::new());
+    let mut pending = vec![condition];
+    let mut all = Vec::new();
     while let Some(part) = pending.pop() {
         match part {
             Expression::Logical {
@@ -82,7 +84,9 @@ pub(crate) fn criteria(
     names: &Names,
 ) -> Result<JoinCondition, Error> {
     let on = names.qualified(on, "JOIN ON", &[])?;
-    let (mut all, mut rest, mut refusal) = (Vec::<Criteria>::new(), Vec::new(), None);
+    let mut all = Vec::<Criteria>::new();
+    let mut rest = Vec::new();
+    let mut refusal = None;
     for part in conjuncts(&on) {
         if let Expression::Comparison {
             operator: Comparison::Equal,
@@ -179,7 +183,8 @@ fn equality(
                  references from exactly one source."
         ))),
     };
-    let (first_source, second_source) = (source(first)?, source(second)?);
+    let first_source = source(first)?;
+    let second_source = source(second)?;
     if first_source == second_source {
         return Err(Error::new(format!(
             "Each side of the join must reference exactly one source and not the same source. Left side references \

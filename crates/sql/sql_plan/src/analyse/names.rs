@@ -581,7 +581,8 @@ pub(crate) fn with_times(condition: &Expression) -> Result<Expression> {
             right,
             at,
         } if is_time(left) || is_time(right) => {
-            let (left, right) = (moment(left)?, moment(right)?);
+            let left = moment(left)?;
+            let right = moment(right)?;
             Ok(Some(Expression::Comparison {
                 operator: *operator,
                 left,

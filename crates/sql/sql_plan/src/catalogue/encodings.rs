@@ -82,7 +82,9 @@ impl Formats {
             ),
         };
         if let Some(column) = schema.key().find(|column| is_ambiguous(&column.kind)) {
-            let (name, kind, format) = (&column.name, &column.kind, self.key_format.format);
+            let name = &column.name;
+            let kind = &column.kind;
+            let format = self.key_format.format;
             return Err(Error::new(format!("The key column {name} cannot be a {kind}, because a key in {format} may not tell its unit or scale."))
                 .advise("Declare it as BIGINT or STRING, or use AVRO."));
         }

@@ -117,7 +117,8 @@ impl Format {
             _ => {}
         }
         for column in columns {
-            let (base, name) = (column.kind.base_name(), crate::text::quoted(&column.name));
+            let base = column.kind.base_name();
+            let name = crate::text::quoted(&column.name);
             match (self, &column.kind) {
                 (Self::Delimited, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)) => {
                     return Err(format!(

@@ -65,7 +65,8 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
             T::Integer | T::Bigint | T::Double | T::Decimal { .. } | T::String,
             T::Decimal { precision, scale },
         ) => {
-            let (precision, scale) = (*precision, *scale);
+            let precision = *precision;
+            let scale = *scale;
             Box::new(move |value| {
                 Ok(number::fit(&decimal(&value, precision)?, precision, scale)?.into())
             })
@@ -125,7 +126,8 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
             })
         }
         (T::Map(from_key, from_value), T::Map(to_key, to_value)) => {
-            let (key, item) = (cast(from_key, to_key)?, cast(from_value, to_value)?);
+            let key = cast(from_key, to_key)?;
+            let item = cast(from_value, to_value)?;
             Box::new(move |value| match value {
                 Value::Map(entries) => {
                     let mut budget = Budget::default();

@@ -158,8 +158,8 @@ pub fn widened(left: &SqlType, right: &SqlType) -> Option<SqlType> {
     Some(match (left, right) {
         (T::Double, other) | (other, T::Double) if other.is_numeric() => T::Double,
         (T::Decimal { .. }, _) | (_, T::Decimal { .. }) => {
-            let ((left_precision, left_scale), (right_precision, right_scale)) =
-                (digits(left)?, digits(right)?);
+            let (left_precision, left_scale) = digits(left)?;
+            let (right_precision, right_scale) = digits(right)?;
             let scale = left_scale.max(right_scale);
             let whole = (left_precision - left_scale).max(right_precision - right_scale);
             T::Decimal {

@@ -92,7 +92,8 @@ impl Program {
                 "Cast of {from} to {kind} is not supported"
             )));
         };
-        let (run, constant) = (self.run, self.constant);
+        let run = self.run;
+        let constant = self.constant;
         folded(
             Some(kind.clone()),
             constant,
@@ -205,7 +206,8 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
         } => comparison(*operator, left, right, *at, scope),
         Expression::Not(value) => {
             let value = condition(value, scope)?;
-            let (run, constant) = (value.run, value.constant);
+            let run = value.run;
+            let constant = value.constant;
             let not = move |row: &[Value], scratch: &mut Scratch| match run(row, scratch)? {
                 Value::Boolean(value) => Ok(Value::Boolean(!value)),
                 _ => Ok(Value::Null),
@@ -213,7 +215,8 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
             folded(Some(SqlType::Boolean), constant, Box::new(not))
         }
         Expression::IsNull { value, not } => {
-            let (value, not) = (compile(value, scope)?, *not);
+            let value = compile(value, scope)?;
+            let not = *not;
             let run = value.run;
             let is_null = move |row: &[Value], scratch: &mut Scratch| {
                 Ok(Value::Boolean(run(row, scratch)?.is_null() != not))
@@ -369,10 +372,8 @@ fn sign(negative: bool, value: &Expression, scope: &Scope<'_>) -> Result<Program
     let program = compile(value, scope)?;
     let numeric = program.kind.as_ref().is_some_and(SqlType::is_numeric);
     if !numeric {
-        let (what, kind) = (
-            if negative { "Negation" } else { "Unary plus" },
-            program.kind,
-        );
+        let what = if negative { "Negation" } else { "Unary plus" };
+        let kind = program.kind;
         let kind = kind.map_or("null".to_owned(), |kind| kind.to_string());
         return Err(Error::new(format!("{what} on unsupported type: {kind}")));
     }
@@ -397,7 +398,8 @@ fn arithmetic(
     if let Some(shifted) = standard::shift(operator, left, right, scope) {
         return shifted.map_err(|error| error.at(at));
     }
-    let (left, right) = (compile(left, scope)?, compile(right, scope)?);
+    let left = compile(left, scope)?;
+    let right = compile(right, scope)?;
     let fail = |reason: String| {
         Error::new(format!("Error processing expression: {whole}. {reason}")).at(at)
     };
@@ -411,7 +413,9 @@ fn arithmetic(
     };
     let kind = operators::arithmetic_type(operator, left_kind, right_kind).map_err(fail)?;
     let constant = left.constant && right.constant;
-    let (compute, left, right) = (operators::arithmetic(operator, &kind), left.run, right.run);
+    let compute = operators::arithmetic(operator, &kind);
+    let left = left.run;
+    let right = right.run;
     let in_lambda = !scope.parameters.is_empty();
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let left = left(row, scratch)?;

@@ -62,16 +62,15 @@ pub(super) fn calculate(
             .ok_or(OVERFLOW)?,
         _ => {
             let common = left.scale().max(right.scale());
-            let (left, right) = (
-                rounded(left, common, Rounding::Down)?,
-                rounded(right, common, Rounding::Down)?,
-            );
+            let left = rounded(left, common, Rounding::Down)?;
+            let right = rounded(right, common, Rounding::Down)?;
             if let (Some(a), Some(b)) = (left.unscaled_i128(), right.unscaled_i128())
                 && let Some(sum) = small(operator, a, b)
             {
                 Decimal::new(sum, common)
             } else {
-                let (a, b) = (left.unscaled(), right.unscaled());
+                let a = left.unscaled();
+                let b = right.unscaled();
                 let value = match operator {
                     Arithmetic::Add => a.as_ref() + b.as_ref(),
                     Arithmetic::Subtract => a.as_ref() - b.as_ref(),

@@ -66,7 +66,8 @@ pub(super) fn arithmetic(operator: Arithmetic, result: &SqlType) -> Compute {
             _ => Ok(Value::Null),
         }),
         SqlType::Decimal { precision, scale } => {
-            let (precision, scale) = (*precision, *scale);
+            let precision = *precision;
+            let scale = *scale;
             Box::new(
                 move |left, right| match (left.to_decimal(), right.to_decimal()) {
                     (Some(left), Some(right)) => {

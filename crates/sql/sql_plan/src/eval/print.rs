@@ -87,7 +87,8 @@ pub fn print_date(days: i32) -> Result<String, RowError> {
 
 /// `10:15`, `10:15:30` or `10:15:30.123`, as Java's `LocalTime` prints itself.
 pub fn print_time(milliseconds: i32) -> String {
-    let (seconds, fraction) = (milliseconds.div_euclid(1000), milliseconds.rem_euclid(1000));
+    let seconds = milliseconds.div_euclid(1000);
+    let fraction = milliseconds.rem_euclid(1000);
     let mut text = format!("{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
     if seconds % 60 != 0 || fraction != 0 {
         let _ = write!(text, ":{:02}", seconds % 60);
@@ -100,13 +101,13 @@ pub fn print_time(milliseconds: i32) -> String {
 
 /// `2022-02-02T10:15:30.123`
 pub fn print_timestamp(milliseconds: i64) -> Result<String, RowError> {
-    let (days, of_day) = (
-        milliseconds.div_euclid(86_400_000),
-        milliseconds.rem_euclid(86_400_000),
-    );
+    let days = milliseconds.div_euclid(86_400_000);
+    let of_day = milliseconds.rem_euclid(86_400_000);
     let days = i32::try_from(days).map_err(|_| RowError::from("timestamp out of range"))?;
     let seconds = of_day / 1000;
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hour = seconds / 3600;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     Ok(format!(
         "{}T{hour:02}:{minute:02}:{second:02}.{:03}",
         print_date(days)?,

@@ -136,7 +136,8 @@ fn program(expression: &str) -> Program {
 
 #[test]
 fn every_way_to_grow_ends_at_the_budget() {
-    let (text, series) = ("LPAD('', 100000, 'a')", "GENERATE_SERIES(1, 10000)");
+    let text = "LPAD('', 100000, 'a')";
+    let series = "GENERATE_SERIES(1, 10000)";
     for expression in [
         format!("REPLACE({text}, 'a', {text})"),
         format!("IFNULL(REPLACE({text}, '', {text}), 'hidden')"),

@@ -208,7 +208,8 @@ fn sorted(call: &mut Call<'_>) -> Result {
 }
 
 fn series(call: &mut Call<'_>) -> Result {
-    let (first, last) = (i128::from(call.integer(0)?), i128::from(call.integer(1)?));
+    let first = i128::from(call.integer(0)?);
+    let last = i128::from(call.integer(1)?);
     let default = if last < first { -1 } else { 1 };
     let step = if call.values.len() > 2 {
         i128::from(call.integer(2)?)
@@ -245,10 +246,8 @@ fn slice(call: &mut Call<'_>) -> Result {
         Some(index) => usize::try_from(index).unwrap_or(0),
         None => default,
     };
-    let (from, to) = (
-        index(&call.values[1], 1),
-        index(&call.values[2], items.len()),
-    );
+    let from = index(&call.values[1], 1);
+    let to = index(&call.values[2], items.len());
     let part = from.checked_sub(1).and_then(|start| items.get(start..to));
     Ok(part.map_or(Value::Null, |part| Value::array(part.iter().cloned())))
 }

@@ -129,14 +129,13 @@ pub(super) fn truncate(call: &mut Call<'_>) -> Result {
 }
 
 pub(super) fn difference(call: &mut Call<'_>) -> Result {
-    let (from, to) = (
-        milliseconds(&call.values[1])?,
-        milliseconds(&call.values[2])?,
-    );
+    let from = milliseconds(&call.values[1])?;
+    let to = milliseconds(&call.values[2])?;
     Ok(Value::Int64(match unit(call.text(0)?)? {
         Interval::Milliseconds(length) => to.checked_sub(from).ok_or(OUT_OF_RANGE)? / length,
         Interval::Months(length) => {
-            let (earlier, later) = (from.min(to), from.max(to));
+            let earlier = from.min(to);
+            let later = from.max(to);
             let months = month_number(later)? - month_number(earlier)?;
             let whole = months - i64::from(add_months(earlier, months)? > later);
             (to - from).signum() * (whole / length)

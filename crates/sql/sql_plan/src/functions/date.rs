@@ -256,7 +256,8 @@ fn zone_of(call: &Call<'_>) -> std::result::Result<TimeZone, RowError> {
 }
 
 fn print_timestamp(call: &mut Call<'_>) -> Result {
-    let (at, zone) = (timestamp(call, 0)?, zone_of(call)?);
+    let at = timestamp(call, 0)?;
+    let zone = zone_of(call)?;
     Ok(pattern(call, 1)?.print(at, &zone)?.into())
 }
 

@@ -319,7 +319,8 @@ fn whole_decimal(kinds: &[Option<SqlType>]) -> std::result::Result<SqlType, Stri
 
 /// Rounds a double by its decimal digits, so that 1.005 is what it looks like.
 fn places(call: &Call<'_>, rounding: Rounding) -> Result {
-    let (value, places) = (call.double(0)?, call.integer(1)?);
+    let value = call.double(0)?;
+    let places = call.integer(1)?;
     let Ok(digits) = value.to_string().parse::<Decimal>() else {
         return Ok(Value::Float64(value));
     };

@@ -104,7 +104,8 @@ fn replace(call: &mut Call<'_>) -> Result {
 }
 
 fn split(call: &mut Call<'_>) -> Result {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
     if pattern.is_empty() && !text.is_empty() {
         call.check_parts(text.len(), || text.chars().count())?;
         return Ok(Value::array(

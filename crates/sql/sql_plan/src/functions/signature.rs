@@ -251,7 +251,8 @@ impl Signature {
 
     /// Whether the arguments fit, and what the letters stand for then.
     pub(super) fn accepts(&self, arguments: &[Argument], casts: bool) -> Option<Generics> {
-        let (count, known) = (arguments.len(), self.parameters.len());
+        let count = arguments.len();
+        let known = self.parameters.len();
         let fits = if self.repeated.is_some() {
             count + 1 >= known
         } else {

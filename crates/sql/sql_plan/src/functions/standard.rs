@@ -455,7 +455,8 @@ fn part<'a>(text: &'a str, delimiter: &str, index: i64) -> Option<&'a str> {
 }
 
 fn split_part(call: &mut Call<'_>) -> Result {
-    let (text, delimiter) = (call.text(0)?, call.text(1)?);
+    let text = call.text(0)?;
+    let delimiter = call.text(1)?;
     let index = match call.integer(2)? {
         0 => return Err("the index of a part cannot be 0".into()),
         index @ 1.. => index - 1,
@@ -469,8 +470,10 @@ fn similar(call: &mut Call<'_>) -> Result {
     if call.values.iter().any(Value::is_null) {
         return Ok(Value::Boolean(false));
     }
-    let (mut characters, escape) = (call.text(1)?.chars(), call.text(2)?.chars().next());
-    let (mut regex, mut in_class) = (String::from("(?s)\\A(?:"), false);
+    let mut characters = call.text(1)?.chars();
+    let escape = call.text(2)?.chars().next();
+    let mut regex = String::from("(?s)\\A(?:");
+    let mut in_class = false;
     while let Some(character) = characters.next() {
         match (character, in_class) {
             _ if Some(character) == escape => {

@@ -472,7 +472,8 @@ fn padded_length(
 }
 
 fn pad_text(call: &Call<'_>, left: bool) -> Result {
-    let (text, padding) = (call.text(0)?, call.text(2)?);
+    let text = call.text(0)?;
+    let padding = call.text(2)?;
     let Some(length) = padded_length(call, padding.is_empty())? else {
         return Ok(Value::Null);
     };
@@ -483,7 +484,8 @@ fn pad_text(call: &Call<'_>, left: bool) -> Result {
 }
 
 fn pad_bytes(call: &Call<'_>, left: bool) -> Result {
-    let (bytes, padding) = (call.bytes(0)?, call.bytes(2)?);
+    let bytes = call.bytes(0)?;
+    let padding = call.bytes(2)?;
     let Some(length) = padded_length(call, padding.is_empty())? else {
         return Ok(Value::Null);
     };
@@ -547,7 +549,8 @@ fn mask(call: &Call<'_>, first_mask: usize, hides: impl Fn(usize, usize) -> bool
 }
 
 fn split_bytes(call: &mut Call<'_>) -> Result {
-    let (mut rest, delimiter) = (call.bytes(0)?, call.bytes(1)?);
+    let mut rest = call.bytes(0)?;
+    let delimiter = call.bytes(1)?;
     let may_end_part = |byte: &&u8| delimiter.first().is_none_or(|first| first == *byte);
     call.check_parts(rest.len(), || rest.iter().filter(may_end_part).count())?;
     if delimiter.is_empty() && !rest.is_empty() {
@@ -555,7 +558,8 @@ fn split_bytes(call: &mut Call<'_>) -> Result {
             rest.iter().map(|byte| Value::from(vec![*byte])),
         ));
     }
-    let (mut parts, mut end) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut end = 0;
     while end < rest.len() {
         if starts_with(call, &rest[end..], delimiter)? {
             parts.push(Value::from(&rest[..end]));
@@ -569,7 +573,9 @@ fn split_bytes(call: &mut Call<'_>) -> Result {
 }
 
 fn split_to_map(call: &mut Call<'_>) -> Result {
-    let (text, entries, keys) = (call.text(0)?, call.text(1)?, call.text(2)?);
+    let text = call.text(0)?;
+    let entries = call.text(1)?;
+    let keys = call.text(2)?;
     if entries.is_empty() || keys.is_empty() || entries == keys {
         return Ok(Value::Null);
     }

@@ -254,7 +254,8 @@ impl Functions {
             .filter(|it| it.0 != name)
             .map(|(name, it)| (name, it.calls()))
             .collect();
-        let (mut names, mut next) = (vec![name], 0);
+        let mut names = vec![name];
+        let mut next = 0;
         while let Some(called) = names.get(next).copied() {
             let callers = others.extract_if(.., |(_, calls)| {
                 calls.iter().any(|it| it.eq_ignore_ascii_case(called))
@@ -267,7 +268,8 @@ impl Functions {
 
     /// Returns the definitions of a user's function, and then those of all that it calls.
     pub(crate) fn needed_by(&self, name: &str) -> Vec<&Arc<Definition>> {
-        let (mut functions, mut next) = (Vec::from_iter(self.get(name)), 0);
+        let mut functions = Vec::from_iter(self.get(name));
+        let mut next = 0;
         while let Some(function) = functions.get(next).copied() {
             for called in function
                 .calls()

@@ -8,7 +8,8 @@ type Result<T> = std::result::Result<T, Error>;
 
 /// Checks that the source and its columns are there and may be written.
 pub(super) fn check(catalogue: &Catalogue, insert: &InsertValues) -> Result<()> {
-    let (name, rows) = (&insert.target, insert.rows());
+    let name = &insert.target;
+    let rows = insert.rows();
     let action = if matches!(rows, InsertedRows::Values(_)) {
         "insert values into"
     } else {

@@ -46,10 +46,8 @@ impl Step {
             }
             Self::StreamWindowedAggregate(it) => {
                 let window = parse_window(it.window_expression.as_deref()?).ok()?;
-                let (values, grace) = (
-                    values(&it.aggregation_functions),
-                    span(window.grace.map_or(DAY_MS, Span::milliseconds)),
-                );
+                let values = values(&it.aggregation_functions);
+                let grace = span(window.grace.map_or(DAY_MS, Span::milliseconds));
                 let end = window
                     .retention
                     .map_or("until it closes".to_owned(), |retention| {
@@ -72,7 +70,8 @@ impl Step {
 }
 
 fn of_operator(operator: &Operator, calls: &[Expression]) -> Option<String> {
-    let (retention, values) = (kept(operator.retention_ms), values(calls));
+    let retention = kept(operator.retention_ms);
+    let values = values(calls);
     Some(match &operator.kind {
         OperatorKind::WindowResults if operator.is_table => {
             "1 row for each group and window, kept for ever; EMIT FINAL keeps none".to_owned()

@@ -3,7 +3,8 @@ use crate::{catalogue::Catalogue, functions::Functions, text::parse};
 
 /// Plans statements one after the other, and returns the last plan or the first error.
 fn plan(statements: &str) -> Result<Plan, String> {
-    let (mut catalogue, settings) = (Catalogue::default(), Settings::default());
+    let mut catalogue = Catalogue::default();
+    let settings = Settings::default();
     let mut last = None;
     for (number, statement) in parse(statements)
         .map_err(|error| error.to_string())?

@@ -60,7 +60,8 @@ fn active(step: &Step) -> &Step {
 
 /// Refuses changes to rows that the old plan has stored or has counted. Both plans have the same active steps.
 fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
-    let (old, new) = (active(old), active(new));
+    let old = active(old);
+    let new = active(new);
     let is_join = old.inputs().len() > 1 && old.union_inputs().is_none();
     // A plain table needs only the old columns of its stored rows, which Protobuf always finds.
     let is_table = matches!(old, Step::TableSource(it) | Step::TableSourceV1(it) if it.formats.value_format.format == Format::Delimited);
@@ -69,7 +70,8 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
     if let Some((source, _)) =
         changed.find(|(old, new)| stores_rows && !reads_stored_rows(old, new))
     {
-        let (topic, format) = (&source.topic_name, source.formats.value_format.format);
+        let topic = &source.topic_name;
+        let format = source.formats.value_format.format;
         return Err(not_upgradeable(&format!(
             "Its stored rows of {topic} are {format}, and cannot get further columns."
         )));
@@ -452,7 +454,8 @@ fn keep_aggregate(old: &Step, new: &mut Step) {
             .flat_map(|it| it.expression.column_names())
             .all(is_provided);
     if is_same {
-        let (rows, mut kept) = (new_rows.source.clone(), was.clone());
+        let rows = new_rows.source.clone();
+        let mut kept = was.clone();
         if let [Step::StreamSelect(select) | Step::TableSelect(select)] =
             &mut kept.source.parts_mut().1[..]
         {

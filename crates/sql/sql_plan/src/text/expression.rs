@@ -95,7 +95,8 @@ impl Parser<'_> {
     }
 
     fn infix(&mut self, left: Expression, level: u8) -> Result<Expression> {
-        let (height, left) = (self.height, Box::new(left));
+        let height = self.height;
+        let left = Box::new(left);
         if level == PREDICATE {
             return self.predicate(*left);
         }
@@ -135,7 +136,8 @@ impl Parser<'_> {
     }
 
     fn predicate(&mut self, value: Expression) -> Result<Expression> {
-        let (mut height, at) = (self.height, Location(self.peek().at));
+        let mut height = self.height;
+        let at = Location(self.peek().at);
         let value = Box::new(value);
         let comparison = match self.peek().text {
             "=" => Some(Comparison::Equal),
@@ -438,7 +440,8 @@ impl Parser<'_> {
         self.advance();
         self.advance();
         let entries = self.optional_list(")", |parser| {
-            let (key, height) = (parser.expression()?, parser.height);
+            let key = parser.expression()?;
+            let height = parser.height;
             parser.need(":=")?;
             let value = parser.expression()?;
             parser.height = parser.height.max(height);
@@ -522,7 +525,8 @@ impl Parser<'_> {
     }
 
     pub(super) fn argument(&mut self) -> Result<Expression> {
-        let (token, behind) = (self.peek(), self.peek_at(1));
+        let token = self.peek();
+        let behind = self.peek_at(1);
         if token.kind == Kind::Word
             && !Self::is_name(token)
             && (behind.is(",") || behind.is(")"))

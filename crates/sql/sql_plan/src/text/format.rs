@@ -72,7 +72,8 @@ fn without_semicolon(statement: &Statement) -> String {
             } else {
                 ""
             };
-            let (name, with) = (quoted_if_needed(&it.name), with(&it.properties));
+            let name = quoted_if_needed(&it.name);
+            let with = with(&it.properties);
             format!(
                 "CREATE {replace}{} {exists}{name}{with} AS {}",
                 it.kind,

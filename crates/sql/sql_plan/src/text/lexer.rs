@@ -112,7 +112,8 @@ pub(super) fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
             };
             return (!std::mem::replace(&mut has_ended, true)).then_some(end);
         }
-        let (start, at) = (cursor.offset, cursor.at);
+        let start = cursor.offset;
+        let at = cursor.at;
         let (kind, length) = token(&text[start..]);
         cursor.advance(length);
         Some(Token {

@@ -3,7 +3,8 @@ use super::lexer::{Kind, tokens};
 
 /// Returns a statement with `?` in place of each string and number, in one line and without comments.
 pub fn without_literals(text: &str) -> String {
-    let (mut masked, mut end) = (String::new(), 0);
+    let mut masked = String::new();
+    let mut end = 0;
     for token in tokens(text) {
         let shown = match token.kind {
             Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::Variable | Kind::Symbol => {

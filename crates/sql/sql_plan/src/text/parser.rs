@@ -54,7 +54,8 @@ pub(super) struct Parser<'a> {
 impl<'a> Parser<'a> {
     /// Returns a parser for statements, unless one of them has too many tokens.
     pub(super) fn new(text: &'a str, script: bool) -> Result<Self> {
-        let (mut tokens, mut start) = (Vec::new(), 0);
+        let mut tokens = Vec::new();
+        let mut start = 0;
         for token in lexer::tokens(text) {
             if tokens.len() - start == MAX_TOKENS {
                 let message = format!(
@@ -307,7 +308,8 @@ impl<'a> Parser<'a> {
         &mut self,
         mut item: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<Vec<T>> {
-        let (mut items, mut height) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut height = 0;
         while items.is_empty() || self.take(",") {
             items.push(item(self)?);
             height = height.max(self.height);

@@ -8,7 +8,8 @@ pub(crate) const QUALIFY_COLUMN: &str = "KSQL_QUALIFY_";
 impl Parser<'_> {
     /// Whether the clause begins here. Before another clause, the word is an alias.
     pub(super) fn at_qualify(&self) -> bool {
-        let (next, after) = (self.peek_at(1), self.peek_at(2));
+        let next = self.peek_at(1);
+        let after = self.peek_at(2);
         let is_operand = (Self::is_name(next)
             || next.text.starts_with(|it: char| it.is_ascii_digit()))
             && (after.kind == Kind::Symbol
@@ -31,7 +32,8 @@ pub(super) fn qualified(mut query: Query, condition: &Expression) -> Query {
         })
         .collect();
     let is_alias = |part: &Expression| matches!(part, Expression::Column { source: None, name, .. } if aliases.iter().any(|(_, alias)| alias == name));
-    let (at, mut selected) = (query.at, aliases.clone());
+    let at = query.at;
+    let mut selected = aliases.clone();
     let filter = condition.rewrite(&mut |part| {
         let is_input = (part.has_column()
             || matches!(part, Expression::Call(call) if call.arguments.is_empty()))

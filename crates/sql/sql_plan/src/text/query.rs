@@ -54,7 +54,8 @@ impl Parser<'_> {
         } else {
             None
         };
-        let (emit, limit) = (None, None);
+        let emit = None;
+        let limit = None;
         self.with_window_clauses(Query {
             select,
             from,
@@ -127,7 +128,8 @@ impl Parser<'_> {
     }
 
     fn join(&mut self, kind: JoinKind) -> Result<Join> {
-        let (mut right, mut time) = (self.relation()?, None);
+        let mut right = self.relation()?;
+        let mut time = None;
         if self.peek().is("FOR") && self.take_all(&["FOR", "SYSTEM_TIME", "AS", "OF"]) {
             time = Some(self.primary()?);
             self.alias(&mut right)?;
@@ -177,7 +179,8 @@ impl Parser<'_> {
     }
 
     pub(super) fn span(&mut self) -> Result<Span> {
-        let (at, count) = (self.peek().at, self.integer()?);
+        let at = self.peek().at;
+        let count = self.integer()?;
         let unit = TimeUnit::named(self.peek().text);
         for name in ["DAYS", "HOURS", "MINUTES", "SECONDS", "MILLISECONDS"] {
             self.expect(name);
@@ -225,7 +228,8 @@ impl Parser<'_> {
             self.need("(")?;
             WindowShape::Session { gap: self.span()? }
         };
-        let (mut retention, mut grace) = (None, None);
+        let mut retention = None;
+        let mut grace = None;
         while self.take(",") {
             if retention.is_none() && grace.is_none() && self.take("RETENTION") {
                 retention = Some(self.span()?);
@@ -258,7 +262,8 @@ impl Parser<'_> {
         if !self.peek().is("(") {
             return false;
         }
-        let (mut depth, mut ahead) = (0_usize, 0);
+        let mut depth = 0_usize;
+        let mut ahead = 0;
         loop {
             let token = self.peek_at(ahead);
             match token.text {

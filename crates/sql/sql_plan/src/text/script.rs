@@ -19,7 +19,9 @@ pub struct Script<'a> {
 
 /// Cuts a text at its semicolons. Those in strings, quoted names and comments do not count.
 pub fn split(text: &str) -> Script<'_> {
-    let (mut statements, mut start, mut rest) = (Vec::new(), 0, false);
+    let mut statements = Vec::new();
+    let mut start = 0;
+    let mut rest = false;
     for token in tokens(text) {
         if token.is(";") {
             let end = token.start + 1;
@@ -136,12 +138,14 @@ fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
 /// A quoted text with the values in it. Its quote is doubled in them.
 fn inside(text: &str, variables: &BTreeMap<String, String>) -> Result<String, Error> {
     let quote = &text[..1];
-    let (mut result, mut rest) = (String::with_capacity(text.len()), text);
+    let mut result = String::with_capacity(text.len());
+    let mut rest = text;
     while let Some(start) = rest.find("${") {
         let Some(end) = rest[start..].find('}').map(|length| start + length) else {
             break;
         };
-        let (before, name) = (&rest[..start], &rest[start + 2..end]);
+        let before = &rest[..start];
+        let name = &rest[start + 2..end];
         match find(name, variables) {
             _ if before.ends_with('$') => {
                 result.push_str(&before[..start - 1]);

@@ -64,7 +64,8 @@ impl Interval {
 
     /// Reads numbers with their units, such as `1 hour 2.5 minutes`.
     fn parse(text: &str) -> Option<Self> {
-        let (mut words, mut sum) = (text.split_whitespace(), None);
+        let mut words = text.split_whitespace();
+        let mut sum = None;
         while let Some(number) = words.next() {
             let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
             let divisor = 10_i64.checked_pow(fraction.len().try_into().ok()?)?;
@@ -166,7 +167,8 @@ impl Parser<'_> {
 
     /// Reads `INTERVAL '5' MINUTE`, `INTERVAL 5 MINUTES` or `INTERVAL '5 minutes'`.
     pub(super) fn interval_literal(&mut self) -> Result<Expression> {
-        let (at, token) = (self.advance().at, self.advance());
+        let at = self.advance().at;
+        let token = self.advance();
         let mut length = if token.kind == Kind::String {
             token.unquoted()
         } else {
@@ -200,10 +202,8 @@ impl Parser<'_> {
     ) -> Result<Expression> {
         let word = self.advance();
         if word.is("TRUE") || word.is("FALSE") {
-            let (left, right) = (
-                Box::new(value),
-                Box::new(Expression::Boolean(word.is("TRUE"))),
-            );
+            let left = Box::new(value);
+            let right = Box::new(Expression::Boolean(word.is("TRUE")));
             let differs = Expression::Comparison {
                 operator: Comparison::DistinctFrom,
                 left,
@@ -259,7 +259,8 @@ impl Parser<'_> {
     }
 
     fn with_leading_word(&mut self, name: &str, at: Location) -> Result<Option<Expression>> {
-        let (first, second) = (self.peek(), self.peek_at(1));
+        let first = self.peek();
+        let second = self.peek_at(1);
         let unit = Interval::unit(first.text)
             .filter(|_| second.is(","))
             .map(|(unit, _)| unit);
@@ -346,7 +347,8 @@ impl Parser<'_> {
                 "DATE_TRUNC"
             }
             "TRY_CAST" if self.take("AS") => {
-                let (height, value) = (self.height, Box::new(arguments.remove(0)));
+                let height = self.height;
+                let value = Box::new(arguments.remove(0));
                 arguments.push(Expression::Cast {
                     value,
                     kind: self.sql_type()?,

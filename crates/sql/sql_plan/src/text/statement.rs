@@ -467,7 +467,9 @@ impl Parser<'_> {
                 } else {
                     Vec::new()
                 };
-                let (or_replace, read_only, if_not_exists) = (false, false, false);
+                let or_replace = false;
+                let read_only = false;
+                let if_not_exists = false;
                 let properties = self.with()?;
                 let source = CreateSource {
                     kind,

@@ -279,7 +279,8 @@ impl Parser<'_> {
         if !or_replace && !self.take_all(&["CREATE", "VIEW"]) {
             return Ok(None);
         }
-        let (if_not_exists, name) = (self.take_all(&["IF", "NOT", "EXISTS"]), self.name()?);
+        let if_not_exists = self.take_all(&["IF", "NOT", "EXISTS"]);
+        let name = self.name()?;
         self.need("AS")?;
         Ok(Some(ViewStatement::Create {
             name,

@@ -203,7 +203,8 @@ impl Parser<'_> {
 
     /// Whether a clause begins here with a word that can also be a name. Who completes a statement means the clause.
     fn at_clause(&self) -> bool {
-        let (word, next) = (self.peek(), self.peek_at(1));
+        let word = self.peek();
+        let next = self.peek_at(1);
         let starts = [
             ("EMIT", "CHANGES"),
             ("EMIT", "FINAL"),

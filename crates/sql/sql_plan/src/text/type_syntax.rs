@@ -25,7 +25,8 @@ impl Parser<'_> {
     /// Leaves the height of the types in it.
     fn plain_type(&mut self) -> Result<SqlType> {
         self.height = 0;
-        let (token, behind) = (self.peek(), self.peek_at(1));
+        let token = self.peek();
+        let behind = self.peek_at(1);
         if token.is("ARRAY") && behind.is("<") {
             self.advance();
             self.advance();
@@ -36,7 +37,8 @@ impl Parser<'_> {
         if token.is("MAP") && behind.is("<") {
             self.advance();
             self.advance();
-            let (key, height) = (self.sql_type()?, self.height);
+            let key = self.sql_type()?;
+            let height = self.height;
             self.need(",")?;
             let value = self.sql_type()?;
             self.height = self.height.max(height);

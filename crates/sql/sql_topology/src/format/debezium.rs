@@ -32,8 +32,9 @@ pub(super) fn codec(
     columns: Vec<Field>,
     topic: Topic<'_>,
 ) -> Result<Codec, Error> {
-    let (encodings, mut info, mut written) =
-        (info.encodings(&columns)?, info.clone(), columns.clone());
+    let encodings = info.encodings(&columns)?;
+    let mut info = info.clone();
+    let mut written = columns.clone();
     info.properties.remove(ENVELOPE);
     for (column, encoding) in written.iter_mut().zip(&encodings) {
         if let (Format::Protobuf, Some(ColumnEncoding::TimeUnits(_))) = (info.format, encoding) {

@@ -103,7 +103,8 @@ impl Plan {
             .read(bytes, &indexes[..self.reader.schema().fields()?.len()], row)
             .then_some(())?;
         for field in &self.converted {
-            let (schema, index) = (&self.schema.fields()?[*field].schema, indexes[*field]?);
+            let schema = &self.schema.fields()?[*field].schema;
+            let index = indexes[*field]?;
             row[index] = column(schema, &row[index], &columns[index].kind).ok()?;
         }
         Some(())

@@ -156,7 +156,8 @@ impl RegistryCodec {
         let schema = || schema_of(info, columns, bare).map(Arc::new);
         let (records, schema) = match (format_of(info.format), topic.registry) {
             (None, _) if info.format == Format::ProtobufNosr => {
-                let (schema, nulls) = (schema()?, options(info).nulls);
+                let schema = schema()?;
+                let nulls = options(info).nulls;
                 let is_earlier = info.properties.contains_key(EARLIER_ENCODING);
                 let file = if is_earlier {
                     protobuf::earlier_form

@@ -479,12 +479,10 @@ impl TopologyBuilder<'_> {
         );
         let grouped = Grouped::with(Arc::clone(&keys), rows).name(name);
         let store = with_distinct_values(Materialized::named(store).keys(keys).values(states), it);
-        let (start, add, undo, merge) = (
-            Arc::clone(&aggregators),
-            Arc::clone(&aggregators),
-            Arc::clone(&aggregators),
-            Arc::clone(&aggregators),
-        );
+        let start = Arc::clone(&aggregators);
+        let add = Arc::clone(&aggregators);
+        let undo = Arc::clone(&aggregators);
+        let merge = Arc::clone(&aggregators);
         let is_plain = aggregators.plain.is_some();
         let is_associative = is_plain
             && aggregators
@@ -672,7 +670,9 @@ impl TopologyBuilder<'_> {
             stored: Vec::new(),
             results: Vec::new(),
         };
-        let (mut aggregators, mut carried, mut shown) = (Vec::new(), Vec::new(), Vec::new());
+        let mut aggregators = Vec::new();
+        let mut carried = Vec::new();
+        let mut shown = Vec::new();
         for name in step
             .non_aggregate_columns
             .iter()
@@ -759,7 +759,8 @@ mod tests {
 
     #[test]
     fn small_values_fill_the_budget_that_lists_share() {
-        let (value, budget) = (Value::from("a".repeat(2700)), 1 << 20);
+        let value = Value::from("a".repeat(2700));
+        let budget = 1 << 20;
         for lists in [1, 3, 20] {
             let states =
                 |length: usize| vec![Value::Array(vec![value.clone(); length].into()); lists];

@@ -74,7 +74,8 @@ impl KeyCodec for Codec {
 }
 
 pub(super) fn source_key_codec(step: &SourceStep, host: &Host) -> Result<Codec, Error> {
-    let (key, formats) = (step.source_schema.key_fields(), &step.formats);
+    let key = step.source_schema.key_fields();
+    let formats = &step.formats;
     Codec::for_topic(
         &formats.key_format,
         &formats.key_features,
@@ -274,7 +275,8 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(step: &SourceStep, key: &[Field], topic: Topic<'_>) -> Result<Self, Error> {
         const PSEUDOCOLUMNS: usize = 3;
-        let (columns, formats) = (step.source_schema.fields(), &step.formats);
+        let columns = step.source_schema.fields();
+        let formats = &step.formats;
         let header = |column: &Column| match &column.role {
             ColumnRole::Headers(name) => name.clone(),
             _ => None,
@@ -463,7 +465,9 @@ impl Writer {
         record: StreamRecord<Key, Row>,
         [keys, values]: &[Codec; 2],
     ) -> Result<StreamRecord<Key, Bytes>, BoxError> {
-        let (key, row, timestamp) = (record.key.clone(), record.value.clone(), record.timestamp);
+        let key = record.key.clone();
+        let row = record.value.clone();
+        let timestamp = record.timestamp;
         self.encode(record).map_err(|error| {
             let key = keys
                 .write(key.as_ref().map(|key| &*key.columns))

@@ -91,7 +91,8 @@ impl Evaluator {
                 .wrapping_add(COPIED_BYTES.get())
         };
         let limit = (budget_bytes() as u64).saturating_mul(EXPLODED_BUDGETS);
-        let (host, before) = (Arc::clone(&self.host), spent());
+        let host = Arc::clone(&self.host);
+        let before = spent();
         rows.take_while(move |_| {
             count_bytes(ROW_BYTES);
             let has_room = spent().wrapping_sub(before) <= limit;

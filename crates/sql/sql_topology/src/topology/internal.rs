@@ -453,7 +453,8 @@ mod tests {
 
     #[test]
     fn rows_have_ksqldbs_format_unless_it_loses_a_value() {
-        let (small, large) = (Value::Int64(7), Value::Int64(1 << 40));
+        let small = Value::Int64(7);
+        let large = Value::Int64(1 << 40);
         check(
             Format::Json,
             &["a".into(), small.clone()],

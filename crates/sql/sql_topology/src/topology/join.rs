@@ -141,7 +141,8 @@ impl TopologyBuilder<'_> {
         step: &Step,
         it: &StreamStreamJoinStep,
     ) -> Result<Relation> {
-        let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
+        let left = self.build(&it.left_source)?;
+        let right = self.build(&it.right_source)?;
         let key = key_field(&left, &it.key_col_name)?;
         let (joiner, columns) = Joiner::new(&left, &right, &key);
         let name = self.operator_name(step, "join");
@@ -166,10 +167,12 @@ impl TopologyBuilder<'_> {
                 joined.name(name).numbered_stores(number)
             }
         };
-        let (before, after) = (duration(it.before_millis), duration(it.after_millis));
+        let before = duration(it.before_millis);
+        let after = duration(it.after_millis);
         let grace = duration(it.grace_millis.unwrap_or(DEFAULT_GRACE));
         let window = left.window;
-        let (left, right) = (super::stream(left.flow)?, super::stream(right.flow)?);
+        let left = super::stream(left.flow)?;
+        let right = super::stream(right.flow)?;
         let join = Arc::clone(&joiner);
         let span = |before, after| {
             let windows = JoinWindows::of(after).before(before).grace(grace);
@@ -215,7 +218,8 @@ impl TopologyBuilder<'_> {
 
     /// Returns the changelogs of a join's own stream and of the other one, as Kafka Streams names them.
     fn join_stores(&self, kind: JoinType, name: &str, number: u32) -> (String, String) {
-        let (this_is_outer, other_is_outer) = (kind == JoinType::Outer, kind != JoinType::Inner);
+        let this_is_outer = kind == JoinType::Outer;
+        let other_is_outer = kind != JoinType::Inner;
         let topic = |side: &str, is_outer: bool, number: u32| {
             let store = match (self.is_released(), is_outer) {
                 (true, true) => format!("{name}-outer-{}-join", side.to_lowercase()),
@@ -301,7 +305,8 @@ impl TopologyBuilder<'_> {
         step: &Step,
         it: &ForeignKeyJoinStep,
     ) -> Result<Relation> {
-        let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
+        let left = self.build(&it.left_source)?;
+        let right = self.build(&it.right_source)?;
         let expression = match (&it.left_join_expression, &it.left_join_column_name) {
             (Some(expression), _) => expression.clone(),
             (None, Some(name)) => Expression::column(name),

@@ -198,7 +198,9 @@ impl TopologyBuilder<'_> {
         let Some(format) = &group.format else {
             return Arc::new(KeySerde::internal(fields, window));
         };
-        let (host, info, fields) = (Arc::clone(&self.host), format.clone(), fields.to_vec());
+        let host = Arc::clone(&self.host);
+        let info = format.clone();
+        let fields = fields.to_vec();
         let schema_ids = layout.key_schema_ids.clone();
         let for_topic = move |topic: &str| -> DynSerde<Key> {
             let codec =
@@ -233,7 +235,9 @@ impl TopologyBuilder<'_> {
             return Arc::new(RowSerde::new(fields));
         }
         let values_end = values_end(fields, &self.state.header_columns);
-        let (host, formats, fields) = (Arc::clone(&self.host), formats.clone(), fields.to_vec());
+        let host = Arc::clone(&self.host);
+        let formats = formats.clone();
+        let fields = fields.to_vec();
         InEachSubject::serde(
             formats.value_format.format,
             (&self.state.layout.application_id, topic),
@@ -255,7 +259,8 @@ impl TopologyBuilder<'_> {
         values: &DynSerde<Row>,
         key_suffix: usize,
     ) {
-        let (keys, values) = (Arc::clone(keys), Arc::clone(values));
+        let keys = Arc::clone(keys);
+        let values = Arc::clone(values);
         self.state.inventory.changelogs.push(StateTopic {
             topic,
             keys,

@@ -95,11 +95,9 @@ impl TopologyBuilder<'_> {
         plan: Operator,
         expressions: &[Expression],
     ) -> Result<Relation> {
-        let (plan, keeps_versions, is_total) = (
-            Arc::new(plan),
-            std::mem::take(&mut self.keeps_versions),
-            std::mem::take(&mut self.is_total),
-        );
+        let plan = Arc::new(plan);
+        let keeps_versions = std::mem::take(&mut self.keeps_versions);
+        let is_total = std::mem::take(&mut self.is_total);
         match plan.kind {
             OperatorKind::Windows(windows) => {
                 return self.assign_windows(step, &plan, windows, expressions);
@@ -117,7 +115,8 @@ impl TopologyBuilder<'_> {
             mut columns,
             ..
         } = self.build(step.inputs()[0])?;
-        let (scope, shared) = (Scope::new(&columns, self.functions), Arc::clone(&plan));
+        let scope = Scope::new(&columns, self.functions);
+        let shared = Arc::clone(&plan);
         let host = Arc::clone(&self.host);
         let (make, kinds): (Make, _) = match plan.kind {
             OperatorKind::Aggregate => self.aggregate_operator(&plan, expressions, &scope)?,
@@ -231,10 +230,8 @@ impl TopologyBuilder<'_> {
         let left = self.build(left)?;
         self.keeps_versions = matches!(plan.kind, OperatorKind::TemporalJoin(_));
         let right = self.build(right)?;
-        let (widths, columns) = (
-            [left.columns.len(), right.columns.len()],
-            [left.columns, right.columns].concat(),
-        );
+        let widths = [left.columns.len(), right.columns.len()];
+        let columns = [left.columns, right.columns].concat();
         let (make, others, right_key): (Make, _, _) =
             if let OperatorKind::StreamJoin(join) = &plan.kind {
                 let definition = Arc::new(JoinDefinition {
@@ -253,7 +250,8 @@ impl TopologyBuilder<'_> {
                     join.right_key.clone(),
                 )
             } else {
-                let (plan, host) = (Arc::clone(plan), Arc::clone(&self.host));
+                let plan = Arc::clone(plan);
+                let host = Arc::clone(&self.host);
                 let versions = records(right.flow).try_map_records(
                     |Record {
                          key,
@@ -299,11 +297,9 @@ impl TopologyBuilder<'_> {
         key: &[usize],
         is_right: bool,
     ) -> KStream<Key, Input> {
-        let (routing, host, is_keyed) = (
-            routing::routing(plan, key),
-            Arc::clone(&self.host),
-            plan.is_keyed,
-        );
+        let routing = routing::routing(plan, key);
+        let host = Arc::clone(&self.host);
+        let is_keyed = plan.is_keyed;
         // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a NULL in its key. Records without
         // a key are in any partition.
         let is_grouped = plan.reads_table && matches!(plan.kind, OperatorKind::Aggregate);
@@ -348,10 +344,8 @@ impl TopologyBuilder<'_> {
                 let Some((key, change)) = key.zip(value) else {
                     return Vec::new();
                 };
-                let (old, new) = (
-                    change.old.filter(|row| has_key(row, false)),
-                    change.new.filter(|row| has_key(row, true)),
-                );
+                let old = change.old.filter(|row| has_key(row, false));
+                let new = change.new.filter(|row| has_key(row, true));
                 let [from, to] =
                     [&old, &new].map(|row| row.as_ref().map(|row| key_of(0, row, &routing)));
                 let record = |old: Option<Row>, new: Option<Row>| {

@@ -210,7 +210,8 @@ impl TopologyBuilder<'_> {
         let name = self.name(step, "ByKey");
         let topic = self.state.layout.topic(&name, "repartition");
         let group_keys = self.keys(step, (&relation.key, relation.window), &topic);
-        let (layout, members) = (&self.state.layout, &self.state.survey.groups[group]);
+        let layout = &self.state.layout;
+        let members = &self.state.survey.groups[group];
         let first = || layout.partitions.get(members.topics.first()?);
         let of_state = layout.group_partitions.get(&group);
         let wanted = of_state.or_else(first).map_or(partitions, |it| *it);

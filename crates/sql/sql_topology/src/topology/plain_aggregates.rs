@@ -24,10 +24,8 @@ impl PlainCall {
         let [argument] = &call.arguments[..] else {
             return None;
         };
-        let (column, name) = (
-            column_index(argument, scope)?,
-            call.name.to_ascii_uppercase(),
-        );
+        let column = column_index(argument, scope)?;
+        let name = call.name.to_ascii_uppercase();
         let kind = &scope.columns[column].kind;
         let is_associative = match name.as_str() {
             "COUNT" => true,

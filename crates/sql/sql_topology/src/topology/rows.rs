@@ -153,7 +153,8 @@ pub(super) struct Select {
 
 impl Select {
     pub(super) fn new(selected: &[SelectExpression], scope: &Scope<'_>) -> Result<Self> {
-        let (mut programs, mut columns) = (Vec::new(), Vec::new());
+        let mut programs = Vec::new();
+        let mut columns = Vec::new();
         for SelectExpression { expression, name } in selected {
             let program = compile(expression, scope)?;
             columns.push(Field {
@@ -244,7 +245,8 @@ impl NewKey {
         old: &[Field],
         scope: &Scope<'_>,
     ) -> Result<Self> {
-        let (mut parts, mut key) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut key = Vec::new();
         let mut columns = scope.columns.to_vec();
         let is_value = |part: &Expression| matches!(part, Expression::Column { name, .. } if old.iter().all(|field| field.name != *name));
         for expression in expressions

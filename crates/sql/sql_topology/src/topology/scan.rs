@@ -36,11 +36,9 @@ impl fmt::Debug for RowScanner {
 impl RowScanner {
     /// Returns a scanner that may read the columns as NULL whose names are not wanted.
     pub fn new(source: &Source, host: &Host, is_wanted: &dyn Fn(&str) -> bool) -> Result<Self> {
-        let (key, value, formats) = (
-            source.schema.key_fields(),
-            source.schema.fields(),
-            &source.formats,
-        );
+        let key = source.schema.key_fields();
+        let value = source.schema.fields();
+        let formats = &source.formats;
         let time_index = value.len() + source.schema.headers().count();
         if source.window.is_some() || time_index > value.len() {
             let decoder = Decoder::General(Arc::new(SourceReader::new(source, host)?));

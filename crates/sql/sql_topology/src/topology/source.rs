@@ -65,7 +65,8 @@ impl RowSource {
         partition: i32,
         buffers: &mut Buffers,
     ) -> Option<Shortcut<Key, Row>> {
-        let (row, key_start) = (&mut buffers.row[..self.width], self.width - self.key_width);
+        let row = &mut buffers.row[..self.width];
+        let key_start = self.width - self.key_width;
         let timestamp = self
             .reader
             .read_quickly(input, partition, &self.keys, row)?;
@@ -97,7 +98,8 @@ impl RowSource {
             None => row.iter_mut().map(std::mem::take).collect(),
         };
         // With the allocation first, the record is written straight into it.
-        let (memory, headers) = (Box::new_uninit(), input.headers.clone());
+        let memory = Box::new_uninit();
+        let headers = input.headers.clone();
         let key = key.map(|columns| Key {
             columns,
             window: None,
@@ -181,14 +183,14 @@ pub(super) struct OpenSource {
 impl TopologyBuilder<'_> {
     /// Reads a topic. Rows get what expressions can see besides the value.
     pub(super) fn source(&mut self, step: &SourceStep) -> Result<Relation> {
-        let (schema, topic, window) = (&step.source_schema, &step.topic_name, step.window_info);
+        let schema = &step.source_schema;
+        let topic = &step.topic_name;
+        let window = step.window_info;
         self.state
             .header_columns
             .extend(schema.headers().map(|column| column.name.clone()));
-        let (key, columns) = (
-            schema.key_fields(),
-            schema.processing(window.is_some()).fields(),
-        );
+        let key = schema.key_fields();
+        let columns = schema.processing(window.is_some()).fields();
         let keys = source_key_codec(step, &self.host)?;
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(topic, false))?);
         let timestamps = Arc::clone(&reader);

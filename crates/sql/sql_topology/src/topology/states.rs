@@ -58,7 +58,8 @@ impl StoredColumn {
             };
             SqlType::Struct(fields.iter().map(field).collect())
         };
-        let (double, count) = (&SqlType::Double, ("COUNT", &SqlType::Bigint));
+        let double = &SqlType::Double;
+        let count = ("COUNT", &SqlType::Bigint);
         let (kind, conversion) = match call.name.to_uppercase().as_str() {
             "SUM" | "SUM_LIST" if ours != aggregation.result => {
                 (aggregation.result.clone(), Conversion::Numbers(ours))

@@ -130,7 +130,8 @@ impl StoredTable {
             let (Some(key), Some(value)) = (record.key, record.value) else {
                 return Ok(None);
             };
-            let (key, value) = (Some(self.keys.serialize("", &key)?), Some(value));
+            let key = Some(self.keys.serialize("", &key)?);
+            let value = Some(value);
             Ok(Some(InputRecord {
                 timestamp: record.timestamp,
                 key,

@@ -119,7 +119,8 @@ impl TopologyBuilder<'_> {
             &relation.key,
             &Scope::new(&relation.columns, self.functions),
         )?;
-        let (key, columns) = (new.key.clone(), new.columns.clone());
+        let key = new.key.clone();
+        let columns = new.columns.clone();
         let evaluator = Evaluator::new(&self.host, &it.key_expressions);
         let run = move |record: StreamRecord<Key, Row>| {
             let window = record.key.as_ref().and_then(|key| key.window);
@@ -159,10 +160,8 @@ impl TopologyBuilder<'_> {
             &relation.key,
             &Scope::new(&relation.key, self.functions),
         )?;
-        let (key, evaluator) = (
-            new.key.clone(),
-            Evaluator::new(&self.host, &it.key_expressions),
-        );
+        let key = new.key.clone();
+        let evaluator = Evaluator::new(&self.host, &it.key_expressions);
         let moved =
             records(relation.flow).flat_map_records(move |record: StreamRecord<Key, Row>| {
                 let key = record.key.as_ref().and_then(|old| {
@@ -192,10 +191,8 @@ impl TopologyBuilder<'_> {
         relation: Relation,
         formats: &Formats,
     ) -> Result<Relation> {
-        let (name, store) = (
-            self.unique(&format!("{context}-SelectKey")),
-            self.unique(&format!("{context}-Materialize")),
-        );
+        let name = self.unique(&format!("{context}-SelectKey"));
+        let store = self.unique(&format!("{context}-Materialize"));
         let topic = self.state.layout.topic(&store, "changelog");
         let keys = self.keys(step, (&relation.key, relation.window), &topic);
         let mut columns: Vec<StoredColumn> = relation

@@ -233,7 +233,8 @@ impl StreamsBuilder {
             name: topic.into(),
             ..materialized.format(graph)
         };
-        let (keys, values) = (Arc::clone(&format.keys), Arc::clone(&format.values));
+        let keys = Arc::clone(&format.keys);
+        let values = Arc::clone(&format.values);
         let check = move |topic: &str, record: &InputRecord| -> Result<InputRecord, Failure> {
             let mut record = record
                 .clone()

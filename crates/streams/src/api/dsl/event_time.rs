@@ -31,10 +31,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let graph = &self.graph;
         let (topic, [sink, _, source]) = names(graph, name, None);
         let topic = SourceTopic::internal(topic);
-        let (write, read) = (
-            packed::sink(topic.clone(), Arc::clone(&serde)),
-            packed::source(serde),
-        );
+        let write = packed::sink(topic.clone(), Arc::clone(&serde));
+        let read = packed::source(serde);
         let sink = graph.sink(&sink, &[self.node], SinkTopic::One(topic.clone()), write);
         let node = graph.add(&source, &[sink], move |builder, site| {
             builder.source(&site.name, vec![topic], None, read)
@@ -74,10 +72,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     /// table must not be joined. It gets its store only if a later operator needs old values.
     pub fn to_local_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {
         let graph = &self.graph;
-        let (name, table) = (
-            graph.generate("KSTREAM-TOTABLE-"),
-            materialized.table(graph, false),
-        );
+        let name = graph.generate("KSTREAM-TOTABLE-");
+        let table = materialized.table(graph, false);
         let written = Arc::clone(&table);
         let node = graph.add(&name, &[self.node], move |builder, site| {
             write_table_source(builder, &site.name, &site.parents, written, true);

@@ -218,10 +218,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         ));
         let sink = name("-subscription-response-sink", "KTABLE-SINK-");
         let source = name("-subscription-response-source", "KTABLE-SOURCE-");
-        let (serdes, placement) = (
-            (Arc::clone(&keys), responses),
-            Placement::ByValue(SubscriptionResponse::partition),
-        );
+        let serdes = (Arc::clone(&keys), responses);
+        let placement = Placement::ByValue(SubscriptionResponse::partition);
         let node = add_topic(
             graph,
             &[new_responses, changed],

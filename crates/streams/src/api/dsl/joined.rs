@@ -223,7 +223,8 @@ impl<K: Datum, A: Datum> KStream<K, A> {
             other_is_outer: outer.right,
             joiner,
         };
-        let (name, right) = (layout.name.clone(), left.mirrored());
+        let name = layout.name.clone();
+        let right = left.mirrored();
         let writers = [keep(left.this.clone()), keep(right.this.clone())];
         let merge = pass_through::<StreamRecord<K, R>>();
         let node = layout.add(
@@ -281,8 +282,8 @@ impl JoinLayout {
         } else {
             "KSTREAM-JOINOTHER-"
         };
-        let (this_generated, other_generated) =
-            (graph.generate(this_prefix), graph.generate(other_prefix));
+        let this_generated = graph.generate(this_prefix);
+        let other_generated = graph.generate(other_prefix);
         let this_name = suffixed_or(given, this_suffix, &this_generated);
         let other_name = suffixed_or(given, other_suffix, &other_generated);
         let name = graph.suffixed(given, "-merge", "KSTREAM-MERGE-");
@@ -325,7 +326,8 @@ impl JoinLayout {
                 StoreKind::Plain,
             )
         });
-        let (writers, sides) = ([this_kept, other_kept], [this_name, other_name]);
+        let writers = [this_kept, other_kept];
+        let sides = [this_name, other_name];
         Self {
             name,
             writers,

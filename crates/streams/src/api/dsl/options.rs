@@ -95,7 +95,8 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
         extract: impl Fn(&StreamRecord<K, V>, i64) -> i64 + Send + Sync + 'static,
         keep: fn(StreamRecord<K, V>) -> Decoded,
     ) -> Self {
-        let (keys, values) = (Arc::clone(&self.keys), Arc::clone(&self.values));
+        let keys = Arc::clone(&self.keys);
+        let values = Arc::clone(&self.values);
         self.timestamps = Some(Arc::new(
             move |at: &client::TopicPartition, record: &InputRecord, time: i64| {
                 let topic = &*at.topic;
@@ -118,7 +119,8 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
                         .as_ref()
                         .map(|value| decode(&values, topic, value))
                         .transpose()?;
-                    let (timestamp, headers) = (record.timestamp, record.headers.clone());
+                    let timestamp = record.timestamp;
+                    let headers = record.headers.clone();
                     let typed = Record {
                         key,
                         value,

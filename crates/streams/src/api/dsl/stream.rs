@@ -80,7 +80,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         keys: Option<DynSerde<K>>,
         values: Option<DynSerde<V>>,
     ) -> Self {
-        let (graph, repartitioned) = (graph.clone(), Arc::default());
+        let graph = graph.clone();
+        let repartitioned = Arc::default();
         Self {
             graph,
             name,
@@ -299,7 +300,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 .as_ref()
                 .map(|value| map(record.key.as_ref(), value));
             let pairs: Vec<(K2, V2)> = pairs.into_iter().flatten().collect();
-            let (timestamp, headers) = (record.timestamp, record.headers);
+            let timestamp = record.timestamp;
+            let headers = record.headers;
             let record = move |(key, value)| Record {
                 key: Some(key),
                 value: Some(value),
@@ -429,7 +431,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             .graph
             .name(self.next_name.as_deref(), "KSTREAM-BRANCH-");
         let node = self.graph.add(&name, &[self.node], {
-            let (name, conditions) = (name.clone(), Arc::clone(&conditions));
+            let name = name.clone();
+            let conditions = Arc::clone(&conditions);
             move |builder, site| {
                 let conditions = lock(&conditions).clone();
                 builder.processor(&name, branching(conditions), &site.parents, Vec::new());
@@ -457,7 +460,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let prefix = repartitioned
             .name
             .unwrap_or_else(|| self.graph.generate("KSTREAM-REPARTITION-"));
-        let (keys, values) = (repartitioned.keys, repartitioned.values);
+        let keys = repartitioned.keys;
+        let values = repartitioned.values;
         let written = (Arc::clone(&keys), Arc::clone(&values));
         let distribution = Distribution {
             partitions: repartitioned.partitions,
@@ -716,7 +720,8 @@ impl<K: Datum, V: Datum> Branches<K, V> {
         let node = splitter
             .graph
             .processor(&name, &[splitter.node], make, Vec::new());
-        let (keys, values) = (splitter.keys.clone(), splitter.values.clone());
+        let keys = splitter.keys.clone();
+        let values = splitter.values.clone();
         KStream {
             key_changed: splitter.key_changed,
             ..KStream::new(&splitter.graph, name, node, keys, values)

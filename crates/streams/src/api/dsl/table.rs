@@ -271,7 +271,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                 }
                 let select =
                     |value: Option<V>| value.map(|value| call(|| select(&key, &value))).transpose();
-                let (new, old) = (select(change.new)?, select(change.old)?);
+                let new = select(change.new)?;
+                let old = select(change.old)?;
                 let is_latest = change.is_latest;
                 let mut forward = |key: K2, new: Option<V2>, old: Option<V2>| {
                     let value = Some(Change {
@@ -392,7 +393,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         }
         let this_name = graph.suffixed(given, "-join-this", "KTABLE-JOINTHIS-");
         let other_name = graph.suffixed(given, "-join-other", "KTABLE-JOINOTHER-");
-        let (this_stores, other_stores) = (self.view.stores(), other.view.stores());
+        let this_stores = self.view.stores();
+        let other_stores = other.view.stores();
         let store = materialized
             .as_ref()
             .map(|materialized| materialized.table(graph, true));
@@ -405,11 +407,10 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             old_values: false.into(),
         });
         let parents = [self.name.clone(), other.name.clone()];
-        let (left, right) = (
-            table_join::left_side::<K, V, V2>(),
-            table_join::right_side::<K, V, V2>(),
-        );
-        let (join, stores) = (table_join::join(Arc::clone(&table)), table.specs());
+        let left = table_join::left_side::<K, V, V2>();
+        let right = table_join::right_side::<K, V, V2>();
+        let join = table_join::join(Arc::clone(&table));
+        let stores = table.specs();
         let node = graph.add(&name, &[self.node, other.node], move |builder, site| {
             builder.processor(&this_name, left, &parents[..1], Vec::new());
             builder.connect(&this_name, &other_stores);

@@ -58,10 +58,8 @@ impl FixedWindows {
         let retention = materialized
             .options
             .retention_of_at_least(materialized.store_name(), needed);
-        let (format, spec) = (
-            materialized.format(graph),
-            materialized.spec(graph, StoreKind::Window { retention }),
-        );
+        let format = materialized.format(graph);
+        let spec = materialized.spec(graph, StoreKind::Window { retention });
         graph.note_final_results(emit == Emit::OnClose);
         Arc::new(WindowedTable {
             format,
@@ -94,10 +92,8 @@ pub(super) fn session_table<K: Datum, A: Datum>(
     let retention = materialized
         .options
         .retention_of_at_least(materialized.store_name(), windows.gap + windows.grace);
-    let (format, spec) = (
-        materialized.format(graph),
-        materialized.spec(graph, StoreKind::Session { retention }),
-    );
+    let format = materialized.format(graph);
+    let spec = materialized.spec(graph, StoreKind::Session { retention });
     graph.note_final_results(emit == Emit::OnClose);
     Arc::new(SessionTable {
         format,

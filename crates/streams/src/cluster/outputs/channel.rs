@@ -32,10 +32,8 @@ enum Writer {
 impl Channel {
     /// Returns a channel that is still closed.
     pub(super) fn new(shared: &Shared, session: Session) -> Self {
-        let (cluster, committer) = (
-            shared.producer.cluster.clone(),
-            Admin::new(&shared.main.cluster),
-        );
+        let cluster = shared.producer.cluster.clone();
+        let committer = Admin::new(&shared.main.cluster);
         Self {
             cluster,
             committer,

@@ -140,7 +140,8 @@ mod tests {
             (Limits::default(), true, 10, false, 0, Acceptable),
             (Limits::default(), false, 10, false, 100, Doubtful),
         ] {
-            let (key, headers) = (has_key.then(Default::default), Headers::default());
+            let key = has_key.then(Default::default);
+            let headers = Headers::default();
             let record = OutputRecord {
                 topic: "t".into(),
                 partition: Partitioning::ByKey,

@@ -111,11 +111,9 @@ impl Clients {
                 Properties::apply_to_consumer,
             )
         };
-        let (main, mut restore, mut global) = (
-            consumer_of("main.consumer.", consumer)?,
-            consumer_of("restore.consumer.", restore)?,
-            consumer_of("global.consumer.", global)?,
-        );
+        let main = consumer_of("main.consumer.", consumer)?;
+        let mut restore = consumer_of("restore.consumer.", restore)?;
+        let mut global = consumer_of("global.consumer.", global)?;
         // State must not begin in the middle of its topic.
         restore.config.on_out_of_range = OnOutOfRange::Earliest;
         global.config.on_out_of_range = OnOutOfRange::Earliest;
@@ -223,7 +221,8 @@ impl Resolver<'_> {
         apply: Apply<C>,
     ) -> Result<(client::Config, bool), Refusal> {
         let obeys = |policy: &Policy, key: &str| policy.obeyed().any(|obeyed| obeyed == key);
-        let (mut properties, mut is_own) = (Properties::default(), false);
+        let mut properties = Properties::default();
+        let mut is_own = false;
         for prefix in std::iter::once(&"").chain(prefixes) {
             for (key, value) in self.given {
                 if let Some(key) = key.strip_prefix(prefix).filter(|key| obeys(policy, key)) {

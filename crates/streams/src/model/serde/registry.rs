@@ -202,7 +202,8 @@ impl SchemaRegistry {
 
     /// Calls until the registry responds, the timeout has passed, or the instance stops.
     fn retry<R>(&self, call: impl Fn() -> Result<R, Error>) -> Result<R, Error> {
-        let (mut outage, mut backoff) = (None::<Waiting>, FIRST_BACKOFF);
+        let mut outage = None::<Waiting>;
+        let mut backoff = FIRST_BACKOFF;
         loop {
             let error = match call() {
                 Err(error) if error.is_retriable() && waiting::may_wait() => error,

@@ -179,7 +179,8 @@ pub(super) fn murmur3(bytes: &[u8]) -> Hash {
             .enumerate()
             .fold(0, |word, (at, byte)| word | u64::from(*byte) << (8 * at))
     };
-    let (mut h1, mut h2) = (104_729_u64, 104_729_u64);
+    let mut h1 = 104_729_u64;
+    let mut h2 = 104_729_u64;
     let (blocks, tail) = bytes.as_chunks::<16>();
     for block in blocks {
         h1 = (h1 ^ mix1(word(&block[..8])))

@@ -83,7 +83,8 @@ impl<K: Datum, V: Datum> Declaration<K, V> {
                 format.read_value(&entry.value)?,
             ))
         };
-        let (name, kind) = (Arc::clone(&self.format.name), self.kind);
+        let name = Arc::clone(&self.format.name);
+        let kind = self.kind;
         Entries {
             name,
             kind,
@@ -201,18 +202,17 @@ impl<K: Datum, V: Datum> Store<K, V> {
         value: Option<&V>,
     ) -> Result<(), BoxError> {
         context.write(|engine| {
-            let (id, format) = (self.0.find(engine)?, &self.0.format);
+            let id = self.0.find(engine)?;
+            let format = &self.0.format;
             if engine.stores.kind(id) == StoreKind::Plain {
                 let value = value.map(|value| format.value(value)).transpose()?;
                 return engine.put(id, &format.key(key)?, value);
             }
-            let (table, timestamp) = (
-                KeyValues {
-                    id,
-                    format: format.clone(),
-                },
-                engine.current.timestamp,
-            );
+            let table = KeyValues {
+                id,
+                format: format.clone(),
+            };
+            let timestamp = engine.current.timestamp;
             if table.put(engine, key, value, timestamp)? == Put::TooLate {
                 engine.drop_late(engine.stores.latest_time(id))?;
             }
@@ -311,7 +311,8 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
     ) -> Result<(), BoxError> {
         context.write(|engine| {
             check(Window { start, end: start })?;
-            let (store, timestamp) = (self.open(engine)?, engine.current.timestamp);
+            let store = self.open(engine)?;
+            let timestamp = engine.current.timestamp;
             let key = store.format.keyed(key)?;
             store.put(
                 engine,
@@ -402,10 +403,8 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         context.write(|engine| {
             check(session)?;
             let store = self.open(engine)?;
-            let (key, suffix) = (
-                store.format.keyed(key)?,
-                Suffix::session(session.start, session.end),
-            );
+            let key = store.format.keyed(key)?;
+            let suffix = Suffix::session(session.start, session.end);
             store.put(engine, &key, session, value)?;
             if value.is_some()
                 && engine

@@ -93,7 +93,8 @@ impl UnmatchedRecords {
             ..
         } = self.windows;
         let own_after = if self.is_left { after } else { before };
-        let (wall_time, interval) = (engine.clocks.wall_time, engine.clocks.emit_interval);
+        let wall_time = engine.clocks.wall_time;
+        let interval = engine.clocks.emit_interval;
         let clock = engine.clocks.get(self.clock);
         let stream_time = clock.stream_time;
         if clock.first_unmatched.saturating_add(own_after + grace) >= stream_time
@@ -137,11 +138,10 @@ impl UnmatchedRecords {
             ..
         } = self.windows;
         let clock = engine.clocks.get(self.clock);
-        let (close, from) = (
-            clock.stream_time - grace,
-            waiting_key(clock.pending, false, &[]),
-        );
-        let (mut due, mut pending) = (Vec::new(), i64::MAX);
+        let close = clock.stream_time - grace;
+        let from = waiting_key(clock.pending, false, &[]);
+        let mut due = Vec::new();
+        let mut pending = i64::MAX;
         for entry in engine
             .stores
             .scan(self.store, &from, None, Order::Ascending)

@@ -341,7 +341,8 @@ fn read_hosts(
     topics: &HashMap<i32, Arc<str>>,
 ) -> Result<PartitionsByHost, DecodeError> {
     let hosts = bytes.read_array(false, |bytes| {
-        let (name, port) = (read_text(bytes)?.to_string(), bytes.read_i32()?);
+        let name = read_text(bytes)?.to_string();
+        let port = bytes.read_i32()?;
         let partitions =
             bytes.read_array(false, |bytes| Ok((bytes.read_i32()?, bytes.read_i32()?)))?;
         let named = partitions.into_iter().filter_map(|(topic, partition)| {

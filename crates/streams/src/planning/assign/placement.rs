@@ -291,7 +291,8 @@ mod tests {
 
     /// A member that runs some tasks, and has standbys of others that have caught up.
     fn member(process: u128, runs: &[i32], follows: &[i32]) -> Candidate {
-        let (running, caught_up) = (tasks(runs), tasks(follows));
+        let running = tasks(runs);
+        let caught_up = tasks(follows);
         let mut state: BTreeMap<TaskId, i64> =
             running.iter().map(|task| (*task, RUNNING)).collect();
         state.extend(caught_up.iter().map(|task| (*task, END - 1)));

@@ -102,7 +102,8 @@ fn missed(Checkpoint { offset, written }: Checkpoint, log: &Log, now: i64) -> Op
     if !(first..=end).contains(&offset) {
         return Some(Reason::OutOfRange { offset, first, end });
     }
-    let (age_ms, kept_ms) = (now.saturating_sub(written), log.deletions_kept_ms?);
+    let age_ms = now.saturating_sub(written);
+    let kept_ms = log.deletions_kept_ms?;
     let is_recent = (-MAX_CLOCK_DIFFERENCE_MS..kept_ms).contains(&age_ms);
     (offset < end && !is_recent).then_some(Reason::MissedDeletions { age_ms, kept_ms })
 }

@@ -63,13 +63,11 @@ impl<A: Datum> ChangedAggregates<A> {
                 partial
             }
             empty => {
-                let (aggregate, cause) = (
-                    ValueAndTimestamp {
-                        value: call(first)?,
-                        timestamp,
-                    },
-                    engine.cause(self.store),
-                );
+                let aggregate = ValueAndTimestamp {
+                    value: call(first)?,
+                    timestamp,
+                };
+                let cause = engine.cause(self.store);
                 empty.insert(Changed {
                     suffix: Self::NO_WINDOW,
                     aggregate,
@@ -105,7 +103,8 @@ impl<A: Datum> ChangedAggregates<A> {
         else {
             return Ok(());
         };
-        let (mut added, mut freed) = (0, partial.size);
+        let mut added = 0;
+        let mut freed = partial.size;
         for (entry, revision) in key.entries[entries].iter_mut().zip(partial.revision..) {
             // No single record is to blame, so the policy must not skip one.
             call(|| combine(&mut entry.aggregate.value, &partial.aggregate.value))

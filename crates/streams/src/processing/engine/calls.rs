@@ -202,15 +202,14 @@ impl Caller {
         });
         self.shared.unfinished.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
-        let (shared, wake) = (Arc::clone(&self.shared), Arc::clone(&host.wake));
-        let (ending, timeout) = (
-            Ending {
-                sender: Some(sender),
-                shared,
-                wake,
-            },
-            self.limits.timeout,
-        );
+        let shared = Arc::clone(&self.shared);
+        let wake = Arc::clone(&host.wake);
+        let ending = Ending {
+            sender: Some(sender),
+            shared,
+            wake,
+        };
+        let timeout = self.limits.timeout;
         let task = runtime.spawn(async move {
             if let Some(turn) = turn
                 && turn.await.is_err()
@@ -252,7 +251,8 @@ impl Caller {
 
     /// Ends when no call runs any more.
     pub(super) fn idle(&self) -> BoxFuture<()> {
-        let (shared, calls) = (Arc::clone(&self.shared), self.limits.calls);
+        let shared = Arc::clone(&self.shared);
+        let calls = self.limits.calls;
         Box::pin(async move {
             let _all = shared.permits.acquire_many(calls).await;
             shared.permits.close();

@@ -91,7 +91,8 @@ impl Clocks {
             self.operators[known].nodes.extend(node);
             return ClockId(known);
         }
-        let (name, throttle) = (Arc::clone(name), EmitThrottle::default());
+        let name = Arc::clone(name);
+        let throttle = EmitThrottle::default();
         self.operators.push(OperatorClock {
             name,
             kind,

@@ -137,7 +137,8 @@ impl<'a, M: Message> Context<'a, M> {
         else {
             return self.forward(message);
         };
-        let ((key, value), headers) = (stored(&message)?, message.headers().clone());
+        let (key, value) = stored(&message)?;
+        let headers = message.headers().clone();
         let record = InputRecord {
             offset,
             timestamp: message.timestamp(),

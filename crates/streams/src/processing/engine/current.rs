@@ -176,7 +176,9 @@ impl CurrentRecord {
 /// A slice would keep the broker's whole response in memory.
 fn copy_of(input: &InputRecord) -> Arc<InputRecord> {
     let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let (key, value, headers) = (copy(&input.key), copy(&input.value), input.headers.clone());
+    let key = copy(&input.key);
+    let value = copy(&input.value);
+    let headers = input.headers.clone();
     Arc::new(InputRecord {
         key,
         value,

@@ -178,7 +178,8 @@ impl ErrorHandler {
 impl Engine {
     /// Counts and logs the current record, which the current operator does not process.
     pub(crate) fn drop_record(&mut self, reason: DropReason) {
-        let (node, timestamp) = (&self.nodes[self.node].name, self.current.timestamp);
+        let node = &self.nodes[self.node].name;
+        let timestamp = self.current.timestamp;
         let subject = Subject {
             node,
             position: self.current.position(),
@@ -238,7 +239,8 @@ impl Engine {
         record: Option<&InputRecord>,
     ) -> Result<(), Failure> {
         let (partition, offset) = position.unzip();
-        let (node, timestamp) = (&self.nodes[at].name, self.current.timestamp);
+        let node = &self.nodes[at].name;
+        let timestamp = self.current.timestamp;
         let subject = Subject {
             node,
             position: partition.as_ref().zip(offset),

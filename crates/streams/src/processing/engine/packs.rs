@@ -54,7 +54,8 @@ impl Pack {
             headers,
             rows,
         } = self;
-        let (topic, partition) = (Arc::clone(topic), Partitioning::ByKey);
+        let topic = Arc::clone(topic);
+        let partition = Partitioning::ByKey;
         OutputRecord {
             topic,
             partition,
@@ -130,11 +131,10 @@ mod tests {
     #[test]
     fn rows_keep_their_partitions_their_order_and_their_headers() {
         for (count, sizes) in [(Some(3), 6..20), (None, 3000..3001)] {
-            let (host, topic) = (
-                TaskHost::detached().partition_counts(move |_| count),
-                Arc::from("t"),
-            );
-            let (mut packs, mut outputs) = (Packs::default(), Vec::new());
+            let host = TaskHost::detached().partition_counts(move |_| count);
+            let topic = Arc::from("t");
+            let mut packs = Packs::default();
+            let mut outputs = Vec::new();
             for time in 0..3000_i64 {
                 let bytes = time.to_be_bytes();
                 let headers = (time == 70)
@@ -157,10 +157,8 @@ mod tests {
             assert!(sizes.contains(&outputs.len()), "{}", outputs.len());
             let mut times = [vec![], vec![], vec![]];
             for record in &outputs {
-                let (partition, mut rows) = (
-                    partition_for_key(record.key.as_ref().unwrap(), 3),
-                    record.value.as_deref().unwrap(),
-                );
+                let partition = partition_for_key(record.key.as_ref().unwrap(), 3);
+                let mut rows = record.value.as_deref().unwrap();
                 assert!(rows.len() <= MAX_PACK_BYTES);
                 while let Some((time, row)) = Pack::take_row(&mut rows) {
                     assert_eq!(

@@ -153,7 +153,8 @@ impl Stages {
     pub(crate) fn has_room(&self, from_stage: usize) -> bool {
         self.callers.iter().all(|caller| {
             let stage = caller.stage;
-            let (queue, limits) = (&self.queues[stage], caller.limits);
+            let queue = &self.queues[stage];
+            let limits = caller.limits;
             let is_full =
                 queue.entries.len() >= limits.max_records || queue.bytes >= limits.max_bytes;
             stage < from_stage || queue.entries.is_empty() || (!is_full && caller.has_room())
@@ -203,7 +204,8 @@ impl Engine {
 
     /// Runs the timers on stream time of the current stage, and tells the later stages if they have processors.
     pub(crate) fn tick(&mut self) -> Result<(), Failure> {
-        let (stage, now) = (self.stages.current, self.stages.stream_time());
+        let stage = self.stages.current;
+        let now = self.stages.stream_time();
         if now < 0 {
             return Ok(());
         }

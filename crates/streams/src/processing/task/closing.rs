@@ -59,7 +59,8 @@ impl Task {
             return Ok(false);
         };
         while let Some(slot) = engine.nodes.get(closing.node) {
-            let (node, mut limit) = (closing.node, closing.limits[closing.node]);
+            let node = closing.node;
+            let mut limit = closing.limits[closing.node];
             let mut is_postponed = false;
             if let Some(clock) = engine
                 .clocks
@@ -111,7 +112,8 @@ impl Task {
             .map(|clock| clock.stream_time)
             .min()
             .unwrap_or(i64::MAX);
-        let (clocks, stores) = (&mut self.engine.clocks, &mut self.engine.stores);
+        let clocks = &mut self.engine.clocks;
+        let stores = &mut self.engine.stores;
         for clock in &mut clocks.operators {
             if let (ClockKind::Retention(store), Some(watermark)) = (clock.kind, clock.watermark) {
                 let mut time = watermark.min(limit);

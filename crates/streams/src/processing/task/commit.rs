@@ -93,7 +93,8 @@ impl Task {
         commit: Commit,
         changelog_ends: &BTreeMap<Arc<str>, i64>,
     ) -> WriteBatch {
-        let (mut writes, mut rows) = (commit.writes, Vec::new());
+        let mut writes = commit.writes;
+        let mut rows = Vec::new();
         for partition in &self.inputs.partitions {
             let Some(position) = partition.position else {
                 continue;

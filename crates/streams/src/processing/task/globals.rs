@@ -95,7 +95,8 @@ impl GlobalTables {
         {
             updated += 1;
             let outcome = table.update(&self.globals, at, record);
-            let (position, timestamp) = (Some((at, record.offset)), record.timestamp);
+            let position = Some((at, record.offset));
+            let timestamp = record.timestamp;
             let subject = Subject {
                 node: &table.source.store,
                 position,

@@ -234,7 +234,8 @@ impl Task {
     fn process(&mut self, limit: StepLimit) -> Result<Progress, Failure> {
         let mut left = limit.records;
         let mut batch = if limit.deadline.is_some() { 1 } else { left };
-        let (mut measured, mut result_bytes) = (0, 0);
+        let mut measured = 0;
+        let mut result_bytes = 0;
         let mut began = limit.deadline.map(|_| Instant::now());
         loop {
             if !self.send_next(1)? {
@@ -317,7 +318,8 @@ impl Task {
         } else {
             MAX_BATCH
         };
-        let (mut batch, mut began) = (1, None);
+        let mut batch = 1;
+        let mut began = None;
         loop {
             if !self.send_next(batch)? {
                 batch = 1;
@@ -392,7 +394,8 @@ impl Task {
     /// Finds the next thing that is held back: final results, then caches in their order, and when all these are empty,
     /// what joins hold. Windows close last. Returns whether to go on.
     fn take_held(&mut self) -> Result<bool, Failure> {
-        let (engine, flush) = (&mut self.engine, &mut self.flush);
+        let engine = &mut self.engine;
+        let flush = &mut self.flush;
         if flush.next_store == 0 {
             // The state may forget final results with the commit.
             for at in 0..engine.nodes.len() {

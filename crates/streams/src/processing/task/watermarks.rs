@@ -86,10 +86,8 @@ impl Task {
         if !self.watermarks.is_on {
             return;
         }
-        let (clocks, history) = (
-            &mut self.engine.clocks.operators,
-            &mut self.watermarks.history,
-        );
+        let clocks = &mut self.engine.clocks.operators;
+        let history = &mut self.watermarks.history;
         for clock in clocks.iter_mut() {
             if let ClockKind::Retention(store) = clock.kind {
                 clock.latest = self.engine.stores.latest_time(store);
@@ -149,7 +147,8 @@ impl Task {
         };
         let mut has_advanced = false;
         for (watermark, times) in self.watermarks.ahead.drain(..count) {
-            let (mut of_all, mut of_active) = (watermark.time, watermark.active_time);
+            let mut of_all = watermark.time;
+            let mut of_active = watermark.active_time;
             for (input, next) in &inputs {
                 let Some(end) = watermark.source_ends.get(&input.at) else {
                     continue;
@@ -277,7 +276,8 @@ impl Task {
             .partitions
             .iter()
             .any(|input| input.at == *at && input.is_retimed);
-        let (mut needed, mut optional) = (Vec::new(), Vec::new());
+        let mut needed = Vec::new();
+        let mut optional = Vec::new();
         needed.extend(
             self.earliest_pending_result()
                 .map(|time| (TimeEntry::Pending, time)),

@@ -111,10 +111,8 @@ fn write_node(text: &mut String, plan: &Plan, described: &[DescribedNode], at: u
             names.join(", ")
         }
     };
-    let (down, up) = (
-        names(&described[at].children),
-        names(&described[at].parents),
-    );
+    let down = names(&described[at].children);
+    let up = names(&described[at].parents);
     let name = &node.name;
     let _ = match &node.kind {
         PlanKind::Source {

@@ -235,7 +235,9 @@ impl Graph {
     /// The grace of the windows that a table is made of.
     pub(crate) fn grace(&self, id: GraphId) -> Option<i64> {
         let inner = self.lock();
-        let (mut next, mut seen, mut found) = (vec![id], BTreeSet::new(), None);
+        let mut next = vec![id];
+        let mut seen = BTreeSet::new();
+        let mut found = None;
         while let Some(id) = next.pop() {
             let node = &inner.nodes[id];
             match node.grace {

@@ -457,7 +457,8 @@ impl Builder {
                 }
             }
             for other in others {
-                let (left, right) = (find(&root, at), find(&root, other));
+                let left = find(&root, at);
+                let right = find(&root, other);
                 root[left.max(right)] = left.min(right);
             }
         }

@@ -59,7 +59,8 @@ pub(super) async fn fetch(
             }
         }
         if Instant::now() >= deadline {
-            let (store, partition) = (request.store.spec.name.to_string(), request.partition);
+            let store = request.store.spec.name.to_string();
+            let partition = request.partition;
             return Err(QueryError::Unavailable {
                 store,
                 partition,

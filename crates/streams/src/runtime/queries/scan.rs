@@ -174,12 +174,16 @@ pub(super) fn decode_entry<K: Datum, V: Datum>(
     format: &Format<K, V>,
     merged: &Merged,
 ) -> Result<StoreEntry<K, V>, QueryError> {
-    let (entry, partition, lag) = (&merged.0, merged.1, merged.2);
+    let entry = &merged.0;
+    let partition = merged.1;
+    let lag = merged.2;
     let Format { name, keys, values } = format;
     let key = decode(keys, name, &entry.key).map_err(|failure| QueryError::serde(name, failure))?;
     let value =
         decode(values, name, &entry.value).map_err(|failure| QueryError::serde(name, failure))?;
-    let (timestamp, start, end) = (entry.timestamp, entry.start, entry.end);
+    let timestamp = entry.timestamp;
+    let start = entry.start;
+    let end = entry.end;
     Ok(StoreEntry {
         key,
         value,
@@ -258,7 +262,8 @@ impl Merge {
                 return Ok(None);
             };
             let buffered = self.buffered(partition);
-            let (entry, lag) = (buffered.entries.pop_front(), buffered.lag);
+            let entry = buffered.entries.pop_front();
+            let lag = buffered.lag;
             self.note_head(partition);
             Ok(entry.map(|entry| (entry, partition, lag)))
         })
@@ -282,7 +287,8 @@ impl Merge {
                 .map(|partition| (*partition, Buffered::default()))
                 .collect()
         };
-        let (partitions, source) = (self.partitions.get_or_insert_with(begin), &self.source);
+        let partitions = self.partitions.get_or_insert_with(begin);
+        let source = &self.source;
         let request = |partition: &i32| PageRequest {
             store: source.store.clone(),
             partition: *partition,

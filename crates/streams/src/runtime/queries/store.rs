@@ -163,7 +163,8 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
 
     /// Tells where a key is, as of the last rebalance.
     pub fn locate(&self, key: &K) -> Result<KeyLocation, QueryError> {
-        let (shared, store) = (self.source.queries.shared()?, &self.source.store);
+        let shared = self.source.queries.shared()?;
+        let store = &self.source.store;
         let partition = match self.source.partitions {
             Partitions::One(partition) => partition,
             _ => store.partition_of(&shared, &self.encode(key)?),

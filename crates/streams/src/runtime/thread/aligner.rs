@@ -74,7 +74,8 @@ impl Aligner {
         if records == 0 {
             return CLOSED;
         }
-        let (max_idle, mut inputs) = (self.shared.tuning.max_task_idle, Vec::new());
+        let max_idle = self.shared.tuning.max_task_idle;
+        let mut inputs = Vec::new();
         for id in group {
             let running = tasks
                 .active
@@ -146,10 +147,8 @@ impl Aligner {
     fn covered(&self, tasks: &TaskSet, consumer: &Consumer, group: &[TaskId]) -> usize {
         let component = tasks.component(group[0]);
         let dataflow = &self.shared.dataflow;
-        let (reader, looks_up) = (
-            dataflow.readers.get(&component),
-            dataflow.lookups.contains_key(&component),
-        );
+        let reader = dataflow.readers.get(&component);
+        let looks_up = dataflow.lookups.contains_key(&component);
         if reader.is_none() && !looks_up {
             return usize::MAX;
         }

@@ -122,10 +122,8 @@ impl StreamThread {
                 .map(|(id, _)| *id)
                 .collect()
         };
-        let (ends, begins) = (
-            changed(&before, &self.tasks.runnable),
-            changed(&self.tasks.runnable, &before),
-        );
+        let ends = changed(&before, &self.tasks.runnable);
+        let begins = changed(&self.tasks.runnable, &before);
         if ends.iter().any(|id| self.tasks.active.contains_key(id)) {
             self.commit_or_fail().await?;
         }

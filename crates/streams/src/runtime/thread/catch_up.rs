@@ -53,10 +53,8 @@ mod tests {
     /// Plays `(ms since a commit, backlog)`, and expects until when the next commit waits after the last of these.
     #[track_caller]
     fn check(timeout_ms: Option<u64>, steps: &[(u64, u64)], expected: Option<u64>) {
-        let (start, mut catch_up) = (
-            Instant::now(),
-            CatchUp::new(timeout_ms.map(Duration::from_millis)),
-        );
+        let start = Instant::now();
+        let mut catch_up = CatchUp::new(timeout_ms.map(Duration::from_millis));
         let at = |ms| start + Duration::from_millis(ms);
         catch_up.on_commit(start, || steps[0].1);
         let found = steps.iter().fold(None, |_, (ms, backlog)| {

@@ -60,7 +60,8 @@ pub(super) struct CommitSchedule {
 
 impl CommitSchedule {
     pub(super) fn new(shared: &Shared) -> Self {
-        let (now, config) = (Instant::now(), &shared.config);
+        let now = Instant::now();
+        let config = &shared.config;
         let is_default = config.is_exactly_once() && config.commit_interval.is_none();
         let catch_up =
             CatchUp::new(is_default.then_some(shared.producer.config.transaction_timeout));
@@ -239,7 +240,8 @@ impl StreamThread {
     /// Waits for the async calls of some tasks, and flushes their caches.
     async fn drain(&mut self, mut ids: Vec<TaskId>) -> Result<(), Error> {
         while !ids.is_empty() {
-            let (mut left, mut has_more) = (Vec::new(), false);
+            let mut left = Vec::new();
+            let mut has_more = false;
             let groups: Vec<&[TaskId]> = ids
                 .chunk_by(|one, next| self.tasks.are_aligned(*one, *next))
                 .collect();
@@ -247,10 +249,8 @@ impl StreamThread {
                 self.tasks.align_results(group);
                 let mut outputs = Vec::with_capacity(group.len());
                 for id in group {
-                    let (task, mut records) = (
-                        &mut self.tasks.active.get_mut(id).expect("the task runs").task,
-                        Vec::new(),
-                    );
+                    let task = &mut self.tasks.active.get_mut(id).expect("the task runs").task;
+                    let mut records = Vec::new();
                     let progress =
                         task.drain(now_ms(), Some(Instant::now() + STEP_TIME), &mut records);
                     self.shared.metrics.count_drops(task.take_drops());

@@ -17,7 +17,8 @@ pub(super) struct DisorderMarker {
 impl DisorderMarker {
     /// Returns `None` unless the task writes in the order of its only input.
     pub(super) fn of(shared: &Shared, id: TaskId) -> Option<Self> {
-        let (layout, plan) = (shared.layout(), &shared.topology.0);
+        let layout = shared.layout();
+        let plan = &shared.topology.0;
         let part = layout.part(id.subtopology)?;
         let ([source], []) = (&part.sources[..], &part.repartition_sources[..]) else {
             return None;

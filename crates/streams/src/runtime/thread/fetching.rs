@@ -104,7 +104,9 @@ impl Inputs {
         let expected = usize::try_from(batch.batch().record_count)
             .unwrap_or(0)
             .min(MAX_EXPECTED_RECORDS);
-        let (mut records, mut bytes, mut broken) = (Vec::with_capacity(expected), 0, None);
+        let mut records = Vec::with_capacity(expected);
+        let mut bytes = 0;
+        let mut broken = None;
         for record in batch.records() {
             match record {
                 Ok(record) => {

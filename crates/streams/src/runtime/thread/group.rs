@@ -35,7 +35,8 @@ pub(super) enum NextRebalance {
 
 impl GroupState {
     pub(super) fn new(member: Membership) -> Self {
-        let (session, phase) = (member.session(), GroupPhase::Joining);
+        let session = member.session();
+        let phase = GroupPhase::Joining;
         Self {
             member,
             session,

@@ -29,7 +29,8 @@ impl RepartitionPurger {
             return;
         }
         self.purged_at = Instant::now();
-        let (admin, processed) = (shared.admin.clone(), std::mem::take(&mut self.processed));
+        let admin = shared.admin.clone();
+        let processed = std::mem::take(&mut self.processed);
         tokio::spawn(boxed(async move {
             for (at, deleted) in admin.delete_records(&processed).await {
                 if let Err(error) = deleted {

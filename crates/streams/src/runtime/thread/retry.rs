@@ -76,7 +76,8 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (progress, expected) in [(1, None), (2, Some(RESTART_PAUSE))] {
-            let (mut state, timeout) = (RetryState::Healthy, Duration::from_secs(10));
+            let mut state = RetryState::Healthy;
+            let timeout = Duration::from_secs(10);
             assert_eq!(
                 state.on_error(at(0), RetryCause::RefusedRecord, timeout),
                 Some(Duration::ZERO)

@@ -56,11 +56,10 @@ impl StreamThread {
 
     async fn step_group(&mut self, group: &[TaskId]) -> Result<Duration, Error> {
         let began = Instant::now();
-        let (component, mut bound) = (
-            self.tasks.component(group[0]),
-            self.aligner
-                .bound(&mut self.tasks, &self.inputs.consumer, group, began)?,
-        );
+        let component = self.tasks.component(group[0]);
+        let mut bound = self
+            .aligner
+            .bound(&mut self.tasks, &self.inputs.consumer, group, began)?;
         if bound.records > 0 && self.shared.dataflow.cycles.contains_key(&component) {
             let end = Box::pin(self.slice_end(component, group)).await?;
             if self.commits.pending.is_some() {
@@ -69,7 +68,8 @@ impl StreamThread {
             bound.up_to = Some(bound.up_to.map_or(end, |up_to| up_to.min(end)));
         }
         self.tasks.align_results(group);
-        let (mut pause, mut outputs) = (MAX_SLEEP, Vec::with_capacity(group.len()));
+        let mut pause = MAX_SLEEP;
+        let mut outputs = Vec::with_capacity(group.len());
         for id in group {
             if self.is_stopping()
                 && began.elapsed() > self.shared.tuning.stop_timeout / STEP_AT_STOP_DIVISOR
@@ -112,7 +112,8 @@ impl StreamThread {
             .active
             .get_mut(&id)
             .expect("the group is made of running tasks");
-        let (began, waiting) = (Instant::now(), running.task.waiting());
+        let began = Instant::now();
+        let waiting = running.task.waiting();
         let mut size = if waiting == 0 {
             0
         } else {

@@ -26,11 +26,13 @@ impl StreamThread {
     }
 
     pub(super) fn follow_watermarks(&mut self) {
-        let (shared, consumer) = (&*self.shared, &self.inputs.consumer);
+        let shared = &*self.shared;
+        let consumer = &self.inputs.consumer;
         if shared.watermarks.is_empty() || self.is_paused || self.commits.pending.is_some() {
             return;
         }
-        let (now, mut is_waiting) = (Instant::now(), false);
+        let now = Instant::now();
+        let mut is_waiting = false;
         for (
             id,
             ActiveTask {

@@ -221,7 +221,8 @@ impl Disk {
 
     /// Says which folder a failed write was for. After one that failed in the background, fjall only says `Poisoned`.
     fn explain(&self, error: impl Into<BoxError>) -> BoxError {
-        let (folder, error) = (self.folder.display(), error.into());
+        let folder = self.folder.display();
+        let error = error.into();
         if let Some(fjall::Error::Poisoned) = error.downcast_ref() {
             return format!(
                 "the state in {folder} takes no more changes since a write failed; is the disk full?"
@@ -478,10 +479,8 @@ mod tests {
     #[test]
     fn long_keys_give_the_same_as_in_memory() {
         let folder = tempfile::tempdir().unwrap();
-        let (disk, memory) = (
-            Disk::open(folder.path(), MEMORY).unwrap(),
-            crate::backend::Memory::default(),
-        );
+        let disk = Disk::open(folder.path(), MEMORY).unwrap();
+        let memory = crate::backend::Memory::default();
         let long = |first: u8, length: usize, last: u8| {
             Bytes::from([vec![first], vec![7; length - 2], vec![last]].concat())
         };

@@ -174,7 +174,8 @@ impl Stores {
                         .map(|segment| store.backend_key(&place_in(segment, &[])));
                     batch.cleared.push((from, to));
                 }
-                let (number, kind) = (store.number, store.spec.kind);
+                let number = store.number;
+                let kind = store.spec.kind;
                 store.segment_keys.keep_from(first);
                 store
                     .groups

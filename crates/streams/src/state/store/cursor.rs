@@ -100,7 +100,8 @@ impl Cursor {
     pub(crate) fn next(&mut self, stores: &Stores) -> Result<Option<StoredEntry>, Error> {
         while self.entries.is_empty() && !self.is_finished {
             let store = &stores.stores[self.id.0];
-            let (kind, selection) = (store.spec.kind, &self.selection);
+            let kind = store.spec.kind;
+            let selection = &self.selection;
             let (writes, horizon) = match kind {
                 StoreKind::Window { .. } | StoreKind::Session { .. } => {
                     let writes = self.window_writes.get_or_insert_with(|| {

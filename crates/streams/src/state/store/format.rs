@@ -125,7 +125,8 @@ impl<K: 'static, V: 'static> Format<K, V> {
         entry: &FlushedEntry,
         with_old: bool,
     ) -> Result<(Change<V>, i64), Failure> {
-        let (mut change, mut timestamp) = (Change::latest(None, None), entry.timestamp);
+        let mut change = Change::latest(None, None);
+        let mut timestamp = entry.timestamp;
         if let Some(new) = &entry.new {
             let new = self.read_stamped(new)?;
             (change.new, timestamp) = (Some(new.value), new.timestamp);

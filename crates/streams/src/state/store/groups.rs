@@ -509,7 +509,8 @@ impl Groups {
         for (key, group) in self.segments.values_mut().flatten() {
             for entry in &mut group.entries {
                 if let Some(unsent) = entry.unsent.take() {
-                    let (key, new) = (key.clone(), entry.value.clone());
+                    let key = key.clone();
+                    let new = entry.value.clone();
                     sending.push(UnsentEntry {
                         key,
                         suffix: entry.suffix,

@@ -54,7 +54,8 @@ impl Stores {
         cause: Cause,
     ) -> Result<(), Error> {
         // The key may be a part of something larger.
-        let (key, value) = (Bytes::copy_from_slice(key), value.map(detached));
+        let key = Bytes::copy_from_slice(key);
+        let value = value.map(detached);
         if self.stores[id.0].spec.cached {
             self.remember(id, &key, cause)?;
         } else {

@@ -66,10 +66,8 @@ impl Stores {
                 .version(id, key, None)?
                 .filter(|version| version.timestamp <= at));
         }
-        let (from, to) = (
-            version_key(key, 0),
-            version_key(key, at.map_or(i64::MAX, |at| at.saturating_add(1))),
-        );
+        let from = version_key(key, 0);
+        let to = version_key(key, at.map_or(i64::MAX, |at| at.saturating_add(1)));
         let newest = self.scan(id, &from, Some(&to), Order::Descending).next();
         newest
             .map(|entry| Version::read(entry.map_err(Error::State)?))
@@ -97,7 +95,8 @@ impl Stores {
                 headers: Headers::default(),
             });
         }
-        let (observed, watermark) = (self.latest_time(id), self.stores[id.0].watermark);
+        let observed = self.latest_time(id);
+        let watermark = self.stores[id.0].watermark;
         if timestamp < observed.min(watermark) - history {
             return Ok(Put::TooLate);
         }
@@ -123,7 +122,8 @@ impl Stores {
             None => Bytes::from_static(if replaces { &[FORGOTTEN] } else { &[DELETED] }),
         };
         self.stores[id.0].write(version_key(key, timestamp), Some(bytes));
-        let (from, to) = (version_key(key, 0), version_key(key, horizon.max(0)));
+        let from = version_key(key, 0);
+        let to = version_key(key, horizon.max(0));
         let old: Result<Vec<_>, Error> = self
             .scan(id, &from, Some(&to), Order::Descending)
             .map(|entry| entry.map_err(Error::State))

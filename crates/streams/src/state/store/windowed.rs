@@ -45,10 +45,8 @@ impl Store {
     pub(super) fn horizon_at(&self, time: i64) -> i64 {
         let is_sent_late =
             self.by_time.is_some() && matches!(self.spec.kind, StoreKind::Window { .. });
-        let (time, more) = (
-            time.min(self.watermark),
-            i64::from(!is_sent_late && !self.reads_oldest),
-        );
+        let time = time.min(self.watermark);
+        let more = i64::from(!is_sent_late && !self.reads_oldest);
         self.spec
             .kind
             .retention()
@@ -83,7 +81,8 @@ impl Store {
         key: &[u8],
         (from, to): (i64, i64),
     ) -> Result<(Vec<(Suffix, Bytes)>, bool), Error> {
-        let (mut below, mut bytes) = (Vec::new(), 0);
+        let mut below = Vec::new();
+        let mut bytes = 0;
         if from > self.observed || !self.segment_keys.may_have(segment, key) {
             return Ok((below, true));
         }
@@ -236,7 +235,8 @@ impl Stores {
     ) -> Result<(), Error> {
         let value = value.map(detached);
         let store = &mut self.stores[id.0];
-        let (time, kind) = (suffix.time(), store.spec.kind);
+        let time = suffix.time();
+        let kind = store.spec.kind;
         store.observed = store.observed.max(time);
         let segment = store.segment(time);
         if !store.spec.cached {

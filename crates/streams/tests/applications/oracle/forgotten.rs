@@ -25,10 +25,8 @@ impl Forgotten {
         };
         // `NAME = KIND PARENT SIZE [ADVANCE] GRACE`
         let words: Vec<&str> = statements.iter().find(fixed)?.split(' ').collect();
-        let (size, grace) = (
-            words[4].parse::<i64>().ok()?,
-            words.last()?.parse::<i64>().ok()?,
-        );
+        let size = words[4].parse::<i64>().ok()?;
+        let grace = words.last()?.parse::<i64>().ok()?;
         // A record can be in sliding windows that begin up to their size before and after it.
         let retention = if words[2] == "sliding" {
             2 * size + grace

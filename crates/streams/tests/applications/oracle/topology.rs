@@ -185,7 +185,9 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
     // A last word with an at sign names the operator.
     let given = words.last().and_then(|word| word.strip_prefix('@'));
     let words = &words[..words.len() - usize::from(given.is_some())];
-    let (name, operator, a) = (words[0], words[2], &words[3..]);
+    let name = words[0];
+    let operator = words[2];
+    let a = &words[3..];
     let number = |at: usize| a[at].parse::<usize>().expect("a number");
     let stream = || {
         let stream = get!(known, a[0], Stream);
@@ -321,7 +323,8 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             kept(a[1]),
         )),
         "tableJoin" => {
-            let (table, other) = (table(), get!(known, a[1], Table));
+            let table = table();
+            let other = get!(known, a[1], Table);
             let join = |left: &String, right: &String| join(Some(left), Some(right));
             Part::Table(match a.get(2) {
                 Some(store) => table.join_into(other, kept(store), join),
@@ -329,7 +332,8 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             })
         }
         "tableLeftJoin" => {
-            let (table, other) = (table(), get!(known, a[1], Table));
+            let table = table();
+            let other = get!(known, a[1], Table);
             let join = |left: &String, right: Option<&String>| join(Some(left), right);
             Part::Table(match a.get(2) {
                 Some(store) => table.left_join_into(other, kept(store), join),
@@ -337,7 +341,8 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             })
         }
         "tableOuterJoin" => {
-            let (table, other) = (table(), get!(known, a[1], Table));
+            let table = table();
+            let other = get!(known, a[1], Table);
             Part::Table(match a.get(2) {
                 Some(store) => table.outer_join_into(other, kept(store), join),
                 None => table.outer_join(other, join),

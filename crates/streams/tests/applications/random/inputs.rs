@@ -62,7 +62,8 @@ impl Inputs {
         let mut lookups = records(random, &[DIMENSION, GLOBAL], 40, 10);
         let topics = [STREAMS, TABLES].concat();
         let round = |_| {
-            let (history, live) = (random.pick(&[20, 300, 600]), random.pick(&[0, 60]));
+            let history = random.pick(&[20, 300, 600]);
+            let live = random.pick(&[0, 60]);
             let mut round = Round {
                 history: std::mem::take(&mut lookups),
                 live: Vec::new(),

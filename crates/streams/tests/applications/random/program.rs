@@ -186,10 +186,8 @@ struct Graph {
 impl Graph {
     /// Adds an operator on a stream, and returns its description.
     fn grow_stream(&mut self, random: &mut Random, name: &str) -> String {
-        let (a, b) = (
-            pick_recent(random, &self.streams),
-            random.pick(&self.streams),
-        );
+        let a = pick_recent(random, &self.streams);
+        let b = random.pick(&self.streams);
         let each =
             |change: &dyn Fn(&Event) -> Option<Event>| a.events.iter().filter_map(change).collect();
         let with = |event: &Event, value: i64| {
@@ -385,7 +383,8 @@ impl Graph {
 
     /// Adds an operator on a table, and returns its description.
     fn grow_table(&mut self, random: &mut Random, name: &str) -> String {
-        let (a, b) = (pick_recent(random, &self.tables), random.pick(&self.tables));
+        let a = pick_recent(random, &self.tables);
+        let b = random.pick(&self.tables);
         let each = |change: &dyn Fn(&String, &i64) -> Option<i64>| -> Rows {
             a.rows
                 .iter()

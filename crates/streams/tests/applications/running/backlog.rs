@@ -21,10 +21,8 @@ fn paid(place: &Place, repartitions: usize) -> Topology {
             .select_key(|_, order| format!("by {order}"))
             .repartition(Repartitioned::with(Str, Str).name(format!("hop{hop}")));
     }
-    let (windows, joined) = (
-        JoinWindows::of(MINUTE).grace(MINUTE),
-        StreamJoined::with(Str, Str, Str).name("paid"),
-    );
+    let windows = JoinWindows::of(MINUTE).grace(MINUTE);
+    let joined = StreamJoined::with(Str, Str, Str).name("paid");
     orders
         .select_key(|_, order| order.clone())
         .left_join_stream(&read("payments"), windows, joined, |_, _, payment| {
@@ -191,10 +189,8 @@ async fn a_join_does_not_run_ahead_of_its_own_repartition_topic() {
         .await;
         let builder = StreamsBuilder::new();
         let events = builder.stream("in", Consumed::with(Str, Str));
-        let (windows, joined) = (
-            JoinWindows::of(MINUTE).grace(MINUTE),
-            StreamJoined::with(Str, Str, Str).name("paid"),
-        );
+        let windows = JoinWindows::of(MINUTE).grace(MINUTE);
+        let joined = StreamJoined::with(Str, Str, Str).name("paid");
         let paid = |_: Option<&String>, _: &String, payment: Option<&String>| {
             payment.map_or("unpaid", |_| "paid").to_owned()
         };

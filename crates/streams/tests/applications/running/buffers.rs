@@ -31,7 +31,8 @@ async fn run(place: &Place, topology: &Topology, records: &[(&str, &str, i64)]) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_suppression_keeps_its_stream_time() {
-    let (place, builder) = (place(1).await, StreamsBuilder::new());
+    let place = place(1).await;
+    let builder = StreamsBuilder::new();
     let table = builder.table("in", Consumed::with(Str, Str), Materialized::named("table"));
     table
         .suppress(Suppressed::until_time("calm", WAIT))
@@ -50,7 +51,8 @@ async fn a_suppression_keeps_its_stream_time() {
 }
 
 async fn join_with_grace() -> (Place, Topology) {
-    let (place, builder) = (place(1).await, StreamsBuilder::new());
+    let place = place(1).await;
+    let builder = StreamsBuilder::new();
     place.create("table", 1).await;
     let table = builder.table(
         "table",
@@ -114,7 +116,8 @@ async fn a_restored_grace_buffer_keeps_records_with_the_same_key_and_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_join_of_streams_keeps_records_with_the_same_key_and_time() {
-    let (place, builder) = (place(1).await, StreamsBuilder::new());
+    let place = place(1).await;
+    let builder = StreamsBuilder::new();
     let mut sides = builder.stream("in", Consumed::with(Str, Str)).split();
     let right = sides.branch(|_, value| value == "right");
     let joined = StreamJoined::with(Str, Str, Str).name("join");

@@ -119,14 +119,10 @@ async fn listeners_hear_of_the_health_and_of_a_restore() {
         .await;
     first.stop().await.unwrap();
 
-    let (healths, restores) = (
-        Arc::new(Mutex::new(Vec::new())),
-        Arc::new(Mutex::new(Vec::new())),
-    );
-    let (mut settings, heard) = (
-        settings(place.config("app"), &[]),
-        (Arc::clone(&healths), Arc::clone(&restores)),
-    );
+    let healths = Arc::new(Mutex::new(Vec::new()));
+    let restores = Arc::new(Mutex::new(Vec::new()));
+    let mut settings = settings(place.config("app"), &[]);
+    let heard = (Arc::clone(&healths), Arc::clone(&restores));
     settings.on_health_change(move |old, new| heard.0.lock().unwrap().push((old, new)));
     settings.on_restore(move |event| heard.1.lock().unwrap().push(event));
     let second = Application::start_with(&count(), settings).await.unwrap();

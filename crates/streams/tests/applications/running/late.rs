@@ -14,14 +14,13 @@ const HOUR: i64 = 3_600_000;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn closed_windows_stay_closed_after_a_restart() {
-    let (place, builder) = (place(1).await, StreamsBuilder::new());
+    let place = place(1).await;
+    let builder = StreamsBuilder::new();
     let counted = builder
         .stream("in", Consumed::with(Str, Str))
         .filter(|_, value| value == "count");
-    let (groups, second) = (
-        counted.group_by_key(Grouped::with(Str, Str)),
-        Duration::from_secs(1),
-    );
+    let groups = counted.group_by_key(Grouped::with(Str, Str));
+    let second = Duration::from_secs(1);
     let send = |kind: &'static str, counts: KTable<Windowed<String>, i64>| {
         let named = counts
             .to_stream()
@@ -46,7 +45,8 @@ async fn closed_windows_stay_closed_after_a_restart() {
             .windowed_by(SessionWindows::of(second))
             .count(Materialized::named("session")),
     );
-    let (topology, kinds) = (builder.build().unwrap(), ["session", "sliding", "tumbling"]);
+    let topology = builder.build().unwrap();
+    let kinds = ["session", "sliding", "tumbling"];
     // The filter keeps the latest record from the windows, so that `c` is in time.
     let before = [
         ("a", "count", HOUR),

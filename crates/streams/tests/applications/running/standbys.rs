@@ -27,7 +27,8 @@ async fn start_counting(
         protocol,
         ..place.config("app")
     };
-    let (mut settings, restored) = (settings(config, pairs), Arc::new(AtomicU64::new(0)));
+    let mut settings = settings(config, pairs);
+    let restored = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&restored);
     settings.on_restore(move |event| {
         if let RestoreEvent::Started { records, .. } = event {
@@ -191,7 +192,8 @@ async fn a_static_member_gets_its_tasks_back_without_a_rebalance() {
     let returns = start("returns").await;
     has(&returns, 2, 0).await;
     has(&stays, 2, 0).await;
-    let (tasks, begun) = (returns.active_tasks(), metric(&stays, "task_created_total"));
+    let tasks = returns.active_tasks();
+    let begun = metric(&stays, "task_created_total");
     returns.stop().await.unwrap();
     let returns = start("returns").await;
     count_all(&place).await;

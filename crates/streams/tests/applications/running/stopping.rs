@@ -23,7 +23,8 @@ async fn a_slow_function_holds_back_neither_results_nor_the_stop() {
     let place = place(4).await;
     place.send("in", keys(4000)).await;
     let calls = Arc::new(AtomicUsize::new(0));
-    let (builder, counted) = (StreamsBuilder::new(), Arc::clone(&calls));
+    let builder = StreamsBuilder::new();
+    let counted = Arc::clone(&calls);
     let slow = move |_: Option<&String>, value: &String| {
         counted.fetch_add(1, Ordering::Relaxed);
         std::thread::sleep(Duration::from_millis(20));
@@ -63,7 +64,8 @@ async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
     });
     send_at(&place, "in", records).await;
     let results = Arc::new(AtomicUsize::new(0));
-    let (builder, counted) = (StreamsBuilder::new(), Arc::clone(&results));
+    let builder = StreamsBuilder::new();
+    let counted = Arc::clone(&results);
     builder
         .stream("in", Consumed::with(Str, Str))
         .map_values_async(Concurrency::of(64), |_, number: String| async move {

@@ -53,7 +53,8 @@ async fn send_minutes(place: &Place, topic: &str, minutes: impl IntoIterator<Ite
 
 /// Two applications that copy an hour each to `in`.
 async fn two_writers(place: &Place) -> (Writers, Vec<Topology>) {
-    let (writers, mut topologies) = (Writers::default(), Vec::new());
+    let writers = Writers::default();
+    let mut topologies = Vec::new();
     for name in ["fast", "slow"] {
         place.create(name, 2).await;
         send_minutes(place, name, 0..=60).await;

@@ -358,7 +358,8 @@ impl ServerConfig {
                 reason,
             })
         };
-        let (node, voters) = (&self.node, &self.quorum.controller_quorum_voters);
+        let node = &self.node;
+        let voters = &self.quorum.controller_quorum_voters;
         if let Some(broker_id) = self
             .properties
             .get("broker.id")

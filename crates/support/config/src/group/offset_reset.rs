@@ -51,7 +51,8 @@ fn iso_8601_duration(text: &str) -> Option<Duration> {
 
 /// Adds numbers up that are each followed by one of the `units`, in their order.
 fn seconds(mut text: &str, units: &[(char, f64)]) -> Option<f64> {
-    let (mut units, mut sum) = (units.iter(), 0.0);
+    let mut units = units.iter();
+    let mut sum = 0.0;
     while !text.is_empty() {
         let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
         let (_, length) = units.find(|(unit, _)| text[end..].starts_with(*unit))?;

@@ -133,16 +133,14 @@ fn marks_agree_with_the_code() {
             .unwrap(),
     ]
     .concat();
-    let (read, named) = (
-        [&*others, &own].concat(),
-        [
-            code_of_other_crates("server/broker"),
-            code_of_other_crates("server/balance"),
-            code_of_other_crates("server/tier"),
-            own,
-        ]
-        .concat(),
-    );
+    let read = [&*others, &own].concat();
+    let named = [
+        code_of_other_crates("server/broker"),
+        code_of_other_crates("server/balance"),
+        code_of_other_crates("server/tier"),
+        own,
+    ]
+    .concat();
     let fields = typed_keys();
     let mut wrong = Vec::new();
     for setting in all().filter(|setting| !IN_PART.contains(&setting.key)) {

@@ -5,7 +5,8 @@ use super::*;
 /// `expected` is the beginning of what a user reads, or empty.
 #[track_caller]
 fn check_change(target: Target, key: &str, value: &str, expected: &str) {
-    let (config, changed) = (ServerConfig::default(), properties(&[(key, value)]));
+    let config = ServerConfig::default();
+    let changed = properties(&[(key, value)]);
     assert_eq!(check_all(target, &changed), Ok(()));
     let said = match config.review_changes(target, &changed, &Properties::new()) {
         Ok(notices) => notices.iter().map(ToString::to_string).collect(),

@@ -813,7 +813,8 @@ mod tests {
 
     #[test]
     fn a_mark_survives_the_process_and_not_the_power() {
-        let (fs, path) = (MemoryFileSystem::new(), Path::new("/d/a"));
+        let fs = MemoryFileSystem::new();
+        let path = Path::new("/d/a");
         fs.plant(path, vec![1]);
         fs.open(path, Access::Existing).unwrap().mark(true).unwrap();
         let is_marked =

@@ -131,7 +131,8 @@ mod tests {
     fn whole_sectors_and_parts_of_them_can_be_written() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("file");
-        let (file, mut expected) = (OsFileSystem.create_uncached(&path).unwrap(), vec![0; 8192]);
+        let file = OsFileSystem.create_uncached(&path).unwrap();
+        let mut expected = vec![0; 8192];
         for (byte, range) in [
             (1, 0..8192),
             (2, 512..1536),

@@ -60,7 +60,8 @@ fn find(read: impl Fn(&Path) -> Option<String>) -> u64 {
 /// The files with the limits of a group and of those around it, from a line `number:controllers:path`.
 fn limits_of(line: &str) -> Option<Vec<PathBuf>> {
     let mut fields = line.splitn(3, ':').skip(1);
-    let (controllers, group) = (fields.next()?, fields.next()?);
+    let controllers = fields.next()?;
+    let group = fields.next()?;
     let (root, file) = match controllers {
         "" => ("/sys/fs/cgroup", "memory.max"),
         _ if controllers.split(',').any(|name| name == "memory") => {

@@ -250,7 +250,8 @@ impl State {
             .map(|(number, _)| *number)
             .collect();
         for number in due {
-            let (from, to) = (self.asked[&number].from, self.asked[&number].to);
+            let from = self.asked[&number].from;
+            let to = self.asked[&number].to;
             let is_there = self.names.values().any(|ip| *ip == to.ip());
             let is_lost =
                 self.is_cut(from.ip(), to.ip()) || self.is_cut(to.ip(), from.ip()) || !is_there;
@@ -298,7 +299,8 @@ impl State {
     }
 
     fn wake(&mut self) {
-        let (now, cut) = (self.now, &self.cut);
+        let now = self.now;
+        let cut = &self.cut;
         for pipe in self.pipes.values_mut() {
             if pipe.reader.is_some() && pipe.has_news(now, cut) {
                 pipe.reader.take().into_iter().for_each(Waker::wake);

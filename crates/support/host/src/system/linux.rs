@@ -25,7 +25,8 @@ pub(crate) fn write_hint(file: BorrowedFd<'_>) -> io::Result<u64> {
 /// Whether all pages of a part of a file are in the page cache. The part must not be empty. Needs Linux 6.5.
 pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io::Result<bool> {
     // `struct cachestat_range`, and `struct cachestat`, which begins with the number of cached pages.
-    let (range, mut counts) = ([position, length], [0_u64; 5]);
+    let range = [position, length];
+    let mut counts = [0_u64; 5];
     // SAFETY: the file is open. The system reads two numbers of eight bytes from `range`, and writes five to `counts`.
     check(unsafe {
         libc::syscall(
@@ -53,10 +54,8 @@ pub(crate) fn write_back(file: BorrowedFd<'_>) -> io::Result<()> {
 
 /// Sets how many bytes a socket must have before it counts as readable (`SO_RCVLOWAT` in `man 7 socket`).
 pub(crate) fn set_low_water_mark(socket: BorrowedFd<'_>, bytes: libc::c_int) -> io::Result<()> {
-    let (value, size) = (
-        (&raw const bytes).cast(),
-        size_of_val(&bytes) as libc::socklen_t,
-    );
+    let value = (&raw const bytes).cast();
+    let size = size_of_val(&bytes) as libc::socklen_t;
     // SAFETY: the socket is open, and the system reads `size` bytes from where `bytes` is.
     check(unsafe {
         libc::setsockopt(

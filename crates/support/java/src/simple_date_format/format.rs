@@ -79,10 +79,8 @@ impl<'a> LocalTime<'a> {
     /// Writes `+01`, `+0100` or `+01:00`, for a count of 1, 2 or 3.
     fn write_offset(&self, count: usize, text: &mut String) {
         let sign = if self.offset_seconds < 0 { '-' } else { '+' };
-        let (hours, minutes) = (
-            self.offset_seconds.abs() / 3600,
-            self.offset_seconds.abs() / 60 % 60,
-        );
+        let hours = self.offset_seconds.abs() / 3600;
+        let minutes = self.offset_seconds.abs() / 60 % 60;
         let written = match count {
             1 => write!(text, "{sign}{hours:02}"),
             2 => write!(text, "{sign}{hours:02}{minutes:02}"),

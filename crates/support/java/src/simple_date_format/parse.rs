@@ -243,6 +243,7 @@ fn offset(text: &str, colon: bool) -> Option<(i64, &str)> {
                 .then(|| value * 10 + i64::from(digit - b'0'))
         })
     };
-    let (hours, minutes) = (digits(0..hour_digits)?, digits(minutes_at..minutes_at + 2)?);
+    let hours = digits(0..hour_digits)?;
+    let minutes = digits(minutes_at..minutes_at + 2)?;
     (hours < 24 && minutes < 60).then(|| (sign * (hours * 60 + minutes), &text[minutes_at + 2..]))
 }

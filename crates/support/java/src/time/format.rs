@@ -125,7 +125,8 @@ fn offset_text(info: Option<&ZoneInfo<'_>>, style: &str) -> Result<String, Error
         .ok_or_else(|| Error::new(format!("Unsupported field: {style}")))?
         .offset
         .seconds();
-    let (hours, minutes) = (seconds.abs() / 3600, seconds.abs() / 60 % 60);
+    let hours = seconds.abs() / 3600;
+    let minutes = seconds.abs() / 60 % 60;
     let sign = if seconds < 0 { '-' } else { '+' };
     Ok(match style {
         "X" | "XX" | "XXX" | "XXXX" | "XXXXX" | "ZZZZZ" if seconds == 0 => "Z".to_owned(),

@@ -138,7 +138,8 @@ fn field<'a>(
     if length < count {
         return None;
     }
-    let (number, rest) = (digits[..length].parse::<i32>().ok()?, &digits[length..]);
+    let number = digits[..length].parse::<i32>().ok()?;
+    let rest = &digits[length..];
     let small = i8::try_from(number).ok();
     match letter {
         'y' | 'u' if count == 2 => fields.year = Some(i16::try_from(2000 + number).ok()?),
@@ -190,7 +191,8 @@ impl Fields {
             .hour
             .or(self.hour_of_half.map(|hour| hour + half))
             .unwrap_or(0);
-        let (minute, second) = (self.minute.unwrap_or(0), self.second.unwrap_or(0));
+        let minute = self.minute.unwrap_or(0);
+        let second = self.second.unwrap_or(0);
         Time::new(hour, minute, second, self.nanosecond.unwrap_or(0)).map_err(|_| {
             Error::new(format!(
                 "Text '{text}' could not be parsed: there is no such time"

@@ -163,7 +163,8 @@ impl Authorizer {
         {
             return Verdict::SuperUser;
         }
-        let (mut allowing, mut denying) = (None, None);
+        let mut allowing = None;
+        let mut denying = None;
         // `for_each` runs the chained iterators as plain loops.
         acls.applying(member, resource_type, name).for_each(|acl| {
             if acl.covers(operation) {

@@ -65,7 +65,9 @@ impl ClientFirst {
             return Err(Error::OtherIdentity(crate::excerpt(named)));
         }
         let is_token = attributes.extensions()?.contains(&("tokenauth", "true"));
-        let (header, bare, nonce) = (header.to_owned(), bare.to_owned(), nonce.to_owned());
+        let header = header.to_owned();
+        let bare = bare.to_owned();
+        let nonce = nonce.to_owned();
         Ok(Self {
             hash,
             username,

@@ -91,7 +91,8 @@ struct Queue {
 impl Outbox {
     /// Returns an outbox with a [`Marker::Start`], which gets all entries from now on.
     pub fn open() -> Self {
-        let (outbox, mut publisher) = (Self(Arc::default()), PUBLISHER.lock());
+        let outbox = Self(Arc::default());
+        let mut publisher = PUBLISHER.lock();
         outbox
             .0
             .lock()

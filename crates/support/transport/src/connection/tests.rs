@@ -297,7 +297,8 @@ async fn a_request_may_have_less_or_more_time_than_others() {
     })
     .await;
     let usual = Duration::from_millis(200);
-    let (less, more) = (Duration::from_millis(20), Duration::from_millis(100));
+    let less = Duration::from_millis(20);
+    let more = Duration::from_millis(100);
     type Change =
         fn(PendingResponse<ListGroupsRequest>, Duration) -> PendingResponse<ListGroupsRequest>;
     for (change, by, expected) in [

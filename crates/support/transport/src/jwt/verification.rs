@@ -256,7 +256,8 @@ impl<'a> Token<'a> {
     }
 
     fn is_signed_by(&self, key: &Key) -> bool {
-        let (message, signature) = (self.signed.as_bytes(), &self.signature);
+        let message = self.signed.as_bytes();
+        let signature = &self.signature;
         match (self.algorithm, &key.material) {
             (Algorithm::Rsa(parameters), Material::Rsa { modulus, exponent }) => {
                 RsaPublicKeyComponents {

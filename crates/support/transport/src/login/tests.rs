@@ -166,7 +166,8 @@ async fn open(address: &Address, sasl: Sasl) -> Result<Connection, Error> {
 }
 
 fn every_mechanism(username: &str, password: &str) -> [Sasl; 4] {
-    let (username, password) = (username.to_owned(), password.to_owned());
+    let username = username.to_owned();
+    let password = password.to_owned();
     let scram = Scram {
         username: username.clone(),
         password: password.clone().into(),

@@ -139,10 +139,8 @@ impl RefreshSchedule {
     pub(super) fn delay_ms(&self, lifetime_ms: i64, random_fraction: f64) -> i64 {
         let share = self.window_factor + self.window_jitter * random_fraction;
         let delay = (lifetime_ms as f64 * share) as i64;
-        let (earliest, latest) = (
-            self.min_period_seconds * 1000,
-            lifetime_ms - self.buffer_seconds * 1000,
-        );
+        let earliest = self.min_period_seconds * 1000;
+        let latest = lifetime_ms - self.buffer_seconds * 1000;
         if earliest <= latest {
             delay.clamp(earliest, latest)
         } else {

@@ -22,8 +22,8 @@ fn endpoint(statuses: &'static [u16]) -> (String, mpsc::Receiver<String>) {
     let (requests, received) = mpsc::channel();
     std::thread::spawn(move || {
         for status in statuses {
-            let (mut stream, mut request) =
-                (BufReader::new(listener.accept().unwrap().0), String::new());
+            let mut stream = BufReader::new(listener.accept().unwrap().0);
+            let mut request = String::new();
             while stream.read_line(&mut request).unwrap() > 2 {}
             let length = request
                 .lines()
@@ -48,7 +48,8 @@ fn provider(url: &str, more: &str) -> Result<Arc<dyn TokenProvider>, settings::E
     let text = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n{ENDPOINT_URL}={url}\n{more}"
     );
-    let (values, mut sasl) = (::config::parse_properties(&text).unwrap(), None);
+    let values = ::config::parse_properties(&text).unwrap();
+    let mut sasl = None;
     assert_eq!(
         settings::review(settings::policy(), &values, &mut settings::known_keys())?,
         []

@@ -68,7 +68,8 @@ impl Algorithms {
                 .any(|suite| suite.version() == *version)
         });
         if versions.is_empty() {
-            let (given, supported) = (cipher_suites.join(","), supported.join(", "));
+            let given = cipher_suites.join(",");
+            let supported = supported.join(", ");
             return Err(NoAlgorithm::CipherSuite { given, supported });
         }
         Ok(Self {

@@ -167,15 +167,18 @@ impl<'a> CertificateFields<'a> {
     fn read(der: &'a [u8]) -> Result<Self, Error> {
         let mut outer = Der(der).enter(SEQUENCE)?;
         let signed = outer.whole()?;
-        let (signature_algorithm, signature) = (outer.take(SEQUENCE)?, outer.bits()?);
+        let signature_algorithm = outer.take(SEQUENCE)?;
+        let signature = outer.bits()?;
         let mut fields = Der(signed).enter(SEQUENCE)?;
         let has_version = fields.optional(EXPLICIT_0)?.is_some();
         fields.take(INTEGER)?;
         let signed_algorithm = fields.take(SEQUENCE)?;
         let issuer = fields.take(SEQUENCE)?;
         let mut validity = fields.enter(SEQUENCE)?;
-        let (not_before, not_after) = (validity.time()?, validity.time()?);
-        let (subject, public_key_info) = (fields.take(SEQUENCE)?, fields.whole()?);
+        let not_before = validity.time()?;
+        let not_after = validity.time()?;
+        let subject = fields.take(SEQUENCE)?;
+        let public_key_info = fields.whole()?;
         let is_version_1 = !has_version && fields.is_empty();
         let mut extensions = &[][..];
         while !fields.is_empty() {
@@ -283,12 +286,16 @@ fn common_name(attributes: &[Attribute]) -> Option<String> {
 
 /// Returns a name in the form of RFC 2253, and its attributes that have a keyword.
 fn distinguished_name(name: &[u8]) -> Result<(String, Vec<Attribute>), Error> {
-    let (mut name, mut parts, mut known_attributes) = (Der(name), Vec::new(), Vec::new());
+    let mut name = Der(name);
+    let mut parts = Vec::new();
+    let mut known_attributes = Vec::new();
     while !name.is_empty() {
-        let (mut attributes, mut written) = (name.enter(SET)?, Vec::new());
+        let mut attributes = name.enter(SET)?;
+        let mut written = Vec::new();
         while !attributes.is_empty() {
             let mut attribute = attributes.enter(SEQUENCE)?;
-            let (oid, value) = (dotted(attribute.take(OID)?)?, attribute.whole()?);
+            let oid = dotted(attribute.take(OID)?)?;
+            let value = attribute.whole()?;
             let keyword = KEYWORDS
                 .iter()
                 .find(|(known, _)| *known == oid)
@@ -348,7 +355,8 @@ fn escaped(text: &str) -> String {
 }
 
 fn dotted(oid: &[u8]) -> Result<String, Error> {
-    let (mut arcs, mut arc) = (Vec::new(), 0_u128);
+    let mut arcs = Vec::new();
+    let mut arc = 0_u128;
     for byte in oid {
         arc = arc
             .checked_mul(128)
@@ -431,7 +439,8 @@ mod tests {
 
     #[test]
     fn a_padded_length_and_dates_outside_unix_time_are_read() {
-        let (begin, end) = (date_time_ymd(1950, 3, 1), date_time_ymd(9999, 12, 31));
+        let begin = date_time_ymd(1950, 3, 1);
+        let end = date_time_ymd(9999, 12, 31);
         let der = issue(|params| (params.not_before, params.not_after) = (begin, end));
         let read = Certificate::parse(&[&[SEQUENCE, der[1] + 1, 0], &der[2..]].concat()).unwrap();
         assert_eq!(
@@ -442,7 +451,8 @@ mod tests {
 
     #[test]
     fn names_and_times_are_read_and_damage_is_noticed() {
-        let (begin, end) = (date_time_ymd(1996, 2, 29), date_time_ymd(2100, 3, 1));
+        let begin = date_time_ymd(1996, 2, 29);
+        let end = date_time_ymd(2100, 3, 1);
         let der = issue(|params| (params.not_before, params.not_after) = (begin, end));
         let read = Certificate::parse(&der).unwrap();
         assert_eq!(

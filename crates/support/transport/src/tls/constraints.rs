@@ -32,10 +32,12 @@ impl<'a> Constraints<'a> {
             der.optional(BOOLEAN)
                 .map(|value| value.is_some_and(|value| value != [0]))
         };
-        let (mut extensions, mut read) = (Der(extensions), Self::default());
+        let mut extensions = Der(extensions);
+        let mut read = Self::default();
         while !extensions.is_empty() {
             let mut extension = extensions.enter(SEQUENCE)?;
-            let (id, is_critical) = (extension.take(OID)?, is_true(&mut extension)?);
+            let id = extension.take(OID)?;
+            let is_critical = is_true(&mut extension)?;
             let mut value = extension.enter(OCTETS)?;
             match id {
                 BASIC_CONSTRAINTS => {

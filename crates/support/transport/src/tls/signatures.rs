@@ -15,7 +15,8 @@ const PSS_KEY: AlgorithmIdentifier =
 /// These and those of rustls.
 pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     let standard = rustls::crypto::ring::default_provider().signature_verification_algorithms;
-    let (mut all, mut mapping) = (standard.all.to_vec(), standard.mapping.to_vec());
+    let mut all = standard.all.to_vec();
+    let mut mapping = standard.mapping.to_vec();
     let mut add = |key, signature, method| {
         let algorithm: &'static dyn SignatureVerificationAlgorithm =
             Box::leak(Box::new(Algorithm {

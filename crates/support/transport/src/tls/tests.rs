@@ -68,10 +68,8 @@ async fn broker(host: &str, shown: &Identity, clients: Option<&Authority>) -> Ad
         }
     };
     let opening = StoreOptions::default();
-    let (chain, key) = (
-        shown.certificates.chain(&opening).unwrap(),
-        shown.key.key(&opening).unwrap(),
-    );
+    let chain = shown.certificates.chain(&opening).unwrap();
+    let key = shown.key.key(&opening).unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(builder.with_single_cert(chain, key).unwrap()));
     fake::listen(host, move |socket| {
         let acceptor = acceptor.clone();
@@ -341,10 +339,8 @@ fn what_cannot_be_read_says_what_to_do() {
 #[test]
 fn a_key_that_does_not_fit_its_certificate_is_refused() {
     let authority = authority();
-    let (one, two) = (
-        issue(&authority, "a", |_| {}),
-        issue(&authority, "b", |_| {}),
-    );
+    let one = issue(&authority, "a", |_| {});
+    let two = issue(&authority, "b", |_| {});
     let identity = Some(Identity {
         certificates: one.certificates,
         key: two.key,
@@ -391,12 +387,11 @@ fn clients_with_the_certificates_that_java_takes_are_accepted() {
             .unwrap()
             .clone()
     };
-    let (provider, root) = (
-        ring::default_provider(),
-        text.split_inclusive("END CERTIFICATE-----\n")
-            .next()
-            .unwrap(),
-    );
+    let provider = ring::default_provider();
+    let root = text
+        .split_inclusive("END CERTIFICATE-----\n")
+        .next()
+        .unwrap();
     let trusted = Roots::Pem(Pem::Text(root.to_owned()))
         .read(&StoreOptions::default(), &provider)
         .unwrap();

@@ -222,10 +222,8 @@ impl Snapshot {
             Resource::TransactionalId(id) => (ResourceType::TransactionalId, Some(id.as_str())),
             Resource::AnyTopic => (ResourceType::Topic, None),
         };
-        let (member, plain) = (
-            self.subject(owner).in_groups(&owner.identity.groups),
-            Authorizer::default(),
-        );
+        let member = self.subject(owner).in_groups(&owner.identity.groups);
+        let plain = Authorizer::default();
         let authorizer = self.settings.authorizer.as_ref().unwrap_or(&plain);
         let is_open = self.settings.allows_everyone.unwrap_or(owner.needs_no_acl);
         let is_allowed = |operation: &acl::Operation| match name {

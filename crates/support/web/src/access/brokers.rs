@@ -89,12 +89,10 @@ impl Brokers {
         let Bootstrap {
             addresses, current, ..
         } = &*self.bootstrap;
-        let (first, mut last) = (
-            current.load(Relaxed),
-            Error::Disconnected {
-                address: "the cluster".into(),
-            },
-        );
+        let first = current.load(Relaxed);
+        let mut last = Error::Disconnected {
+            address: "the cluster".into(),
+        };
         for index in (0..addresses.len()).map(|step| (first + step) % addresses.len()) {
             current.store(index, Relaxed);
             match self.connection(&addresses[index]).await {

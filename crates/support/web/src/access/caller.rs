@@ -155,7 +155,8 @@ impl Caller {
         call: String,
     ) -> Result<Self, Denial> {
         let credentials = Some(session.credentials().await.map_err(Denial::of_session)?);
-        let (session, (required, denial, changes)) = (Some(session), Default::default());
+        let session = Some(session);
+        let (required, denial, changes) = Default::default();
         let request = Request {
             login,
             credentials,

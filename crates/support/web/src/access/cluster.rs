@@ -225,8 +225,10 @@ impl ClusterAccount {
 
     /// Returns the authorized operations of each resource that the user may describe.
     async fn describe(&self, resources: &[Resource]) -> Result<HashMap<Resource, i32>, Error> {
-        let (broker, mut found) = (self.brokers.any_broker().await?, HashMap::new());
-        let (mut topics, mut groups) = (Vec::new(), Vec::new());
+        let broker = self.brokers.any_broker().await?;
+        let mut found = HashMap::new();
+        let mut topics = Vec::new();
+        let mut groups = Vec::new();
         for resource in resources
             .iter()
             .filter(|resource| resource.name().len() <= MAX_NAME_BYTES)

@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn failures_hold_up_only_their_user_and_address() {
-        let (mut failures, now) = (Failures::default(), Instant::now());
+        let mut failures = Failures::default();
+        let now = Instant::now();
         let [here, there] = ["192.0.2.1", "192.0.2.2"].map(|address| address.parse().unwrap());
         for _ in 0..10 {
             assert!(!failures.is_exhausted(here, 0, now));
@@ -78,7 +79,8 @@ mod tests {
 
     #[test]
     fn many_addresses_take_bounded_memory_and_clear_no_large_debt() {
-        let (mut failures, now) = (Failures::default(), Instant::now());
+        let mut failures = Failures::default();
+        let now = Instant::now();
         let guesser = "192.0.2.1".parse().unwrap();
         (0..10).for_each(|_| failures.record(guesser, 0, now));
         (0..20_000).for_each(|number| failures.record(IpAddr::V4(number.into()), 0, now));

@@ -229,7 +229,9 @@ impl Session {
         resources: BTreeSet<Resource>,
         lifetime: Duration,
     ) -> Result<HashMap<Resource, Operations>, LoginError> {
-        let (now, mut found, mut missing) = (Instant::now(), HashMap::new(), Vec::new());
+        let now = Instant::now();
+        let mut found = HashMap::new();
+        let mut missing = Vec::new();
         for resource in resources {
             match self.operations.lock().get(&resource) {
                 Some(&(since, operations)) if now.duration_since(since) < lifetime => {

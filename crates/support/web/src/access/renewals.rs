@@ -41,9 +41,8 @@ mod tests {
 
     #[test]
     fn only_the_same_user_renews_a_stream() {
-        let (mut renewals, token) = (Renewals::default(), |text: &str| {
-            Credentials::BearerToken(text.to_owned())
-        });
+        let mut renewals = Renewals::default();
+        let token = |text: &str| Credentials::BearerToken(text.to_owned());
         let stream = renewals.renew("User:a".to_owned(), "1", &token("old"));
         for (principal, id, expected) in [
             ("User:b", "1", "old"),

@@ -138,7 +138,8 @@ impl Resource {
 
 impl fmt::Display for Right {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (operation, name) = (self.operation, excerpt(self.resource.name()));
+        let operation = self.operation;
+        let name = excerpt(self.resource.name());
         match self.resource {
             Resource::Cluster => write!(f, "{operation:?} on the cluster"),
             Resource::Topic(_) => write!(f, "{operation:?} on the topic `{name}`"),

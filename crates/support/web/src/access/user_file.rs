@@ -231,7 +231,8 @@ mod tests {
 
     fn check(class: &str, users: &str, roles: Option<&str>, login: (&str, &str)) -> String {
         let folder = tempfile::tempdir().unwrap();
-        let (jaas, file) = (folder.path().join("jaas"), folder.path().join("users"));
+        let jaas = folder.path().join("jaas");
+        let file = folder.path().join("users");
         fs::write(&jaas, format!("A {{ {class} required file={file:?}; }};")).unwrap();
         fs::write(&file, users).unwrap();
         match UserFile::from_jaas(&jaas, "A", roles.map(|role| vec![role.to_owned()])) {

@@ -547,10 +547,8 @@ mod tests {
     #[test]
     fn each_dialect_is_obeyed_or_refused() {
         let https = "listeners=https://:1 ssl.keystore.location=a";
-        let (cluster, basic) = (
-            "mainstem.http.authentication=cluster",
-            "authentication.method=basic",
-        );
+        let cluster = "mainstem.http.authentication=cluster";
+        let basic = "authentication.method=basic";
         for (dialect, text, expected) in [
             (
                 Connect,

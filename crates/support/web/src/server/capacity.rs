@@ -135,7 +135,8 @@ impl Capacity {
             table.evict_one();
             return None;
         }
-        let (id, eviction) = (table.next_id, Arc::new(Notify::new()));
+        let id = table.next_id;
+        let eviction = Arc::new(Notify::new());
         table.next_id += 1;
         let entry = Entry {
             requests: 0,
@@ -336,10 +337,8 @@ impl Reservation {
             max_body_bytes,
             ..
         } = &*self.capacity.0;
-        let (more, limit) = (
-            bytes.saturating_sub(self.bytes),
-            priority.share_of(*max_body_bytes),
-        );
+        let more = bytes.saturating_sub(self.bytes);
+        let limit = priority.share_of(*max_body_bytes);
         let ceiling = max_body_bytes.saturating_add(max_body_bytes / 2);
         let has_grown = body_bytes
             .lock()

@@ -114,15 +114,13 @@ async fn speak_http(
     mut stopping: watch::Receiver<()>,
 ) {
     let service = service_fn(|mut request: Request<Incoming>| {
-        let (connection, upgrade, active) = (
-            connection.enter_mount(&mut request),
-            upgrade.clone(),
-            Arc::new(slot.begin_request()),
-        );
+        let connection = connection.enter_mount(&mut request);
+        let upgrade = upgrade.clone();
+        let active = Arc::new(slot.begin_request());
         async move {
             let mut response = connection.respond(request, &active).await;
-            let (mut active, mut caller) =
-                (Some(active), response.extensions_mut().remove::<Caller>());
+            let mut active = Some(active);
+            let mut caller = response.extensions_mut().remove::<Caller>();
             if response.status() == StatusCode::SWITCHING_PROTOCOLS {
                 *upgrade.lock() = active.take().map(|active| (active, caller.take()));
             }

@@ -56,7 +56,8 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         .login
         .as_ref()
         .expect("only a port with a login has a gate");
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let method = request.method().clone();
+    let path = request.uri().path().to_owned();
     let hops = request
         .headers()
         .get_all(FORWARDED_FOR)

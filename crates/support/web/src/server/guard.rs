@@ -221,7 +221,8 @@ mod tests {
 
     #[test]
     fn pages_of_other_sites_are_refused() {
-        let (origin, site) = ("origin", "sec-fetch-site");
+        let origin = "origin";
+        let site = "sec-fetch-site";
         for (method, headers, expected) in [
             ("POST", &[][..], 200),
             ("POST", &[(origin, "http://server:1")], 200),

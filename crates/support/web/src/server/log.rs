@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn repetitions_are_counted_and_reported_later() {
-        let (log, start) = (Log::new("test"), Instant::now());
+        let log = Log::new("test");
+        let start = Instant::now();
         let count = |event, seconds| log.count(event, start + Duration::from_secs(seconds));
         assert_eq!(
             [0, 1, 9, 10, 30].map(|at| count(Event::Evicted, at)),

@@ -155,7 +155,8 @@ impl Buffer {
         max_bytes: usize,
         priority: Priority,
     ) -> Result<(), BodyError> {
-        let (old_length, length) = (self.bytes.len(), self.bytes.len() + chunk.len());
+        let old_length = self.bytes.len();
+        let length = self.bytes.len() + chunk.len();
         if length > self.bytes.capacity() {
             let capacity = (old_length + old_length / 2).min(max_bytes).max(length);
             if !self.reservation.try_grow_to(capacity, priority) {

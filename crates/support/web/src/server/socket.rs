@@ -50,7 +50,8 @@ impl Socket {
         if let Err(error) = configured {
             tracing::debug!(%error, "cannot set the options of a socket; its client has probably left");
         }
-        let (stream, (sender, alive)) = (Arc::new(stream), oneshot::channel());
+        let stream = Arc::new(stream);
+        let (sender, alive) = oneshot::channel();
         let handle = SocketHandle {
             stream: Arc::downgrade(&stream),
             alive,

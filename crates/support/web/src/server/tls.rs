@@ -122,7 +122,8 @@ impl Shared {
         let Some(mut last) = self.last_check.try_lock() else {
             return;
         };
-        let (digest, earlier) = (self.files.files_digest(), last.0);
+        let digest = self.files.files_digest();
+        let earlier = last.0;
         *last = (digest, Instant::now());
         if digest == earlier {
             return;

@@ -43,10 +43,8 @@ async fn a_client_that_sends_everything_first_still_reads_the_refusal() {
 #[tokio::test]
 async fn a_body_that_stalls_or_trickles_times_out() {
     let server = Server::start(short_timeouts()).await;
-    let (stalled, mut trickling) = (
-        server.begin_post("/size", 100).await,
-        server.begin_post("/size", 8).await,
-    );
+    let stalled = server.begin_post("/size", 100).await;
+    let mut trickling = server.begin_post("/size", 8).await;
     for _ in 0..8 {
         trickling.send("a").await;
         sleep(SHORT / 2).await;
@@ -77,10 +75,8 @@ async fn a_large_body_may_take_longer_than_the_timeout() {
 async fn the_bodies_of_all_ports_share_one_budget() {
     let mut options = options();
     options.capacity = Capacity::new(100, 4 * MIB);
-    let (first, second) = (
-        Server::start(options.clone()).await,
-        Server::start(options).await,
-    );
+    let first = Server::start(options.clone()).await;
+    let second = Server::start(options).await;
     let _only_declared = [
         first.begin_post("/size", 2 * MIB).await,
         first.begin_post("/size", 2 * MIB).await,

@@ -25,7 +25,8 @@ fn listen(scheme: &str) -> (TcpListener, Url) {
 
 /// Reads a request, sends `response`, and returns the request.
 fn exchange(stream: impl Read + Write, response: &str) -> std::io::Result<String> {
-    let (mut stream, mut request) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut request = String::new();
     while stream.read_line(&mut request)? > 2 {}
     let length = request
         .lines()
@@ -160,7 +161,8 @@ fn errors_say_how_far_the_request_got() {
 
 #[test]
 fn a_request_that_would_change_its_meaning_is_not_sent() {
-    let ((listener, url), client) = (listen("http"), Client::new());
+    let (listener, url) = listen("http");
+    let client = Client::new();
     let request = |path| client.request(Method::DELETE, &url, path);
     for request in [
         request("/a/.."),

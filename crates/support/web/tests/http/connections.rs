@@ -91,10 +91,8 @@ async fn a_slow_reader_gets_the_whole_response() {
 async fn waiting_connections_on_one_port_lock_out_nobody() {
     let mut options = options();
     options.capacity = Capacity::new(8, 1 << 20);
-    let (flooded, other) = (
-        Server::start(options.clone()).await,
-        Server::start(options).await,
-    );
+    let flooded = Server::start(options.clone()).await;
+    let other = Server::start(options).await;
     let mut push = flooded.connect("POST /push HTTP/1.1\r\n\r\n").await;
     flooded.wait_for_handlers(1).await;
     let mut waiting = Vec::new();
@@ -187,7 +185,8 @@ async fn invalid_requests_and_panics_cost_only_their_connection() {
 #[tokio::test]
 async fn shutdown_lets_requests_finish_and_closes_idle_connections() {
     let mut server = Server::start(options()).await;
-    let (silent, half_sent) = (server.connect("").await, server.connect("GET /").await);
+    let silent = server.connect("").await;
+    let half_sent = server.connect("GET /").await;
     let mut idle = server.connect(HEALTH).await;
     idle.expect("healthy").await;
     let held = server.connect("GET /hold HTTP/1.1\r\n\r\n").await;

@@ -77,7 +77,8 @@ async fn silent_connections_leave_most_files_to_the_process() {
     let _silent: Vec<_> = (0..140)
         .map(|_| TcpStream::connect(address).unwrap())
         .collect();
-    let (mut probe, mut response) = (TcpStream::connect(address).unwrap(), String::new());
+    let mut probe = TcpStream::connect(address).unwrap();
+    let mut response = String::new();
     probe
         .set_read_timeout(Some(Duration::from_secs(20)))
         .unwrap();

@@ -112,7 +112,8 @@ async fn serve_within(
         .get("/push/{name}", READ, endless)
         .get("/socket/{name}", READ, socket)
         .map(|router| router.route("/forgotten", axum::routing::get(async || "secret")));
-    let (listener, mut options) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), options());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut options = options();
     (options.capacity, options.security) = (capacity, security);
     let format = |status: StatusCode, message: &str| (status, message.to_owned()).into_response();
     let address = listener.local_addr().unwrap();
@@ -129,7 +130,8 @@ async fn serve_within(
 }
 
 fn with_login(lifetime: Duration) -> (Users, Security) {
-    let (users, mut security) = (Users::default(), Security::default());
+    let users = Users::default();
+    let mut security = Security::default();
     users.0.lock().topics = vec!["a b", "t"];
     let mut login = Login::new(Box::new(users.clone()));
     (login.login_lifetime, login.rights_lifetime) = (lifetime, lifetime);
@@ -192,8 +194,8 @@ async fn a_refused_request_gets_its_response_before_it_has_sent_its_body() {
         ("POST /unknown", WRONG, 401),
         ("GET /topics/other", ALICE, 403),
     ] {
-        let (mut socket, mut response) =
-            (TcpStream::connect(address).await.unwrap(), String::new());
+        let mut socket = TcpStream::connect(address).await.unwrap();
+        let mut response = String::new();
         let headers = format!(
             "{call} HTTP/1.1\r\nAuthorization: {authorization}\r\nContent-Length: 100000\r\n\r\n"
         );
@@ -295,7 +297,8 @@ async fn the_streams_of_a_connection_reserve_one_window_during_a_slow_login() {
     users.0.lock().is_frozen = true;
     // There is room for the window of only one connection.
     let (address, _server) = serve_within(Capacity::new(32, 2_000_000), security).await;
-    let (mut refusals, mut clients) = (tokio::task::JoinSet::new(), Vec::new());
+    let mut refusals = tokio::task::JoinSet::new();
+    let mut clients = Vec::new();
     for number in 0..2 {
         let socket = TokioIo::new(TcpStream::connect(address).await.unwrap());
         let (mut client, connection) =
@@ -322,10 +325,8 @@ async fn the_streams_of_a_connection_reserve_one_window_during_a_slow_login() {
 #[tokio::test]
 async fn a_client_cannot_hide_a_change_by_leaving() {
     let (address, _server) = serve(with_login(Duration::from_secs(3600)).1).await;
-    let (outbox, mut socket) = (
-        telemetry::audit::Outbox::open(),
-        TcpStream::connect(address).await.unwrap(),
-    );
+    let outbox = telemetry::audit::Outbox::open();
+    let mut socket = TcpStream::connect(address).await.unwrap();
     socket
         .write_all(format!("POST /slow HTTP/1.1\r\nAuthorization: {ALICE}\r\n\r\n").as_bytes())
         .await
@@ -438,18 +439,14 @@ async fn a_certificate_is_renewed_and_a_broken_one_is_not() {
         ..Tls::default()
     };
     fs::write(&file, pem(&old)).unwrap();
-    let (files, mut security) = (
-        tls(Some(Pem::File(file.clone())), &client.cert),
-        Security::default(),
-    );
+    let files = tls(Some(Pem::File(file.clone())), &client.cert);
+    let mut security = Security::default();
     security.tls =
         Some(ServerTls::new(files, ClientAuth::Required, Algorithms::default()).unwrap());
     let (address, _server) = serve(security).await;
     let works = async |own: Option<String>, trusted| {
-        let (mut http, url) = (
-            Client::new(),
-            Url::parse(&format!("https://{address}")).unwrap(),
-        );
+        let mut http = Client::new();
+        let url = Url::parse(&format!("https://{address}")).unwrap();
         http.tls = tls(own.map(Pem::Text), trusted);
         http.request(Method::GET, &url, "/health")
             .send()

@@ -76,7 +76,8 @@ impl Server {
     pub(crate) async fn start(options: ServerOptions) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let ((stop, stopped), events) = (oneshot::channel(), broadcast::Sender::new(16));
+        let (stop, stopped) = oneshot::channel();
+        let events = broadcast::Sender::new(16);
         let error_format =
             |status: StatusCode, message: &str| (status, format!("<{message}>")).into_response();
         let stopped = async { stopped.await.unwrap_or_default() };

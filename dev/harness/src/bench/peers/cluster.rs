@@ -15,8 +15,10 @@ use std::thread;
 const PREFIX: &str = "3 replicas: ";
 
 pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
-    let (tools, options) = (bench.tools, bench.options);
-    let (mut clusters, mut servers) = (Vec::new(), Vec::new());
+    let tools = bench.tools;
+    let options = bench.options;
+    let mut clusters = Vec::new();
+    let mut servers = Vec::new();
     for &kind in &options.kinds {
         let setup = Setup {
             java: JAVA_RUNS_LONG,
@@ -36,10 +38,8 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
         });
         clusters.push(nodes);
     }
-    let (turns, mib) = (
-        (&servers[..], options.runs.div_ceil(2)),
-        options.mib.div_ceil(4),
-    );
+    let turns = (&servers[..], options.runs.div_ceil(2));
+    let mib = options.mib.div_ceil(4);
     servers
         .iter()
         .try_for_each(|server| latency::prepare(server, options.time))?;

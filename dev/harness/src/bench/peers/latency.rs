@@ -32,7 +32,8 @@ const MAX_BATCH_RECORDS: u32 = 1000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
-    let (runs, mib) = (bench.options.runs, bench.options.mib);
+    let runs = bench.options.runs;
+    let mib = bench.options.mib;
     steady(bench, (servers, runs), "unflushed ", 1000)?;
     for server in servers {
         throughput::fill(
@@ -50,13 +51,11 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
         Row::cost("unflushed end to end at 1,000/s meanwhile, p99", "ms"),
     ];
     bench.rounds((servers, runs), &rows, |server, _| {
-        let (mut total, mut meanwhile) = (
-            Cost {
-                seconds: 0.0,
-                processor_seconds: 0.0,
-            },
-            Vec::new(),
-        );
+        let mut total = Cost {
+            seconds: 0.0,
+            processor_seconds: 0.0,
+        };
+        let mut meanwhile = Vec::new();
         for _ in 0..COLD_PASSES {
             evict(server)?;
             let ((), cost) = thread::scope(|scope| {
@@ -132,15 +131,14 @@ fn latencies(
     rate: u32,
     is_over: impl Fn(Duration) -> bool + Send,
 ) -> Result<Vec<Duration>> {
-    let (producer, mut consumer) = (Connection::to(leader)?, Connection::to(leader)?);
+    let producer = Connection::to(leader)?;
+    let mut consumer = Connection::to(leader)?;
     let first = consumer.end_offset(TOPIC, 0)?;
-    let (schedule, sent) = (
-        Schedule {
-            begun: Instant::now(),
-            rate,
-        },
-        OnceLock::new(),
-    );
+    let schedule = Schedule {
+        begun: Instant::now(),
+        rate,
+    };
+    let sent = OnceLock::new();
     let mut latencies = Vec::new();
     thread::scope(|scope| {
         scope.spawn(|| sent.set(produce(producer, schedule, is_over)));
@@ -181,7 +179,9 @@ fn produce(
     schedule: Schedule,
     is_over: impl Fn(Duration) -> bool,
 ) -> Result<u32> {
-    let (mut requests, mut sent, mut in_flight) = (HashMap::new(), 0, 0);
+    let mut requests = HashMap::new();
+    let mut sent = 0;
+    let mut in_flight = 0;
     while sent == 0 || !is_over(schedule.due(sent) - schedule.begun) {
         if in_flight == MAX_IN_FLIGHT {
             connection.receive()?.skip_to_partition()?.no_error()?;

@@ -17,7 +17,8 @@ const PER_TOPIC: u32 = 1000;
 
 /// The broker is gone afterwards, with its data.
 pub(super) fn run(bench: &mut Bench<'_>, mut broker: Broker) -> Result<()> {
-    let (server, count) = (Server::of(&broker), bench.options.partitions);
+    let server = Server::of(&broker);
+    let count = bench.options.partitions;
     let topic = |first: u32| (format!("many.{first}"), PER_TOPIC.min(count - first));
     let topics: Vec<(String, u32)> = (0..count).step_by(PER_TOPIC as usize).map(topic).collect();
     let partitions = || {

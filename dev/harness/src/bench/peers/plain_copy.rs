@@ -22,7 +22,8 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
         (0..mib).try_for_each(|_| client.write_all(&chunk))?;
         (0..mib).try_for_each(|_| client.read_exact(&mut chunk))
     });
-    let (mut socket, mut chunk) = (listener.accept()?.0, vec![0; MIB]);
+    let mut socket = listener.accept()?.0;
+    let mut chunk = vec![0; MIB];
     let mut file = File::options()
         .read(true)
         .write(true)
@@ -63,7 +64,8 @@ fn measure(work: impl FnOnce() -> Result<()>) -> Result<Cost> {
             .parse::<f64>()?
             / 1e9)
     };
-    let (before, begun) = (used()?, Instant::now());
+    let before = used()?;
+    let begun = Instant::now();
     work()?;
     Ok(Cost {
         seconds: begun.elapsed().as_secs_f64(),

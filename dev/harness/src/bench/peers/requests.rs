@@ -31,7 +31,8 @@ pub(super) trait Client {
 }
 
 pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
-    let (turns, round_time) = ((servers, bench.options.runs), bench.options.time);
+    let turns = (servers, bench.options.runs);
+    let round_time = bench.options.time;
     let time = |server: &Server, round| match (server.kind, round) {
         (Kind::Kafka, 0) => round_time * WARM_UP,
         _ => round_time,
@@ -56,10 +57,8 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     }
     for server in servers {
         for (key_type, topic) in [(0_u8, "__consumer_offsets"), (1, "__transaction_state")] {
-            let (mut connection, find) = (
-                Connection::to(&server.addresses[0])?,
-                fields![[text("any")], key_type],
-            );
+            let mut connection = Connection::to(&server.addresses[0])?;
+            let find = fields![[text("any")], key_type];
             thin::retry("there is no coordinator", || {
                 connection
                     .ask(&request((10, 1), &find))?
@@ -99,7 +98,9 @@ pub(super) fn drive(
         .map(|socket| PollFd::new(socket, PollFlags::IN))
         .collect();
     let (count, cost) = server.measure(|| {
-        let (end, mut count, mut busy) = (Instant::now() + time, 0, clients.len());
+        let end = Instant::now() + time;
+        let mut count = 0;
+        let mut busy = clients.len();
         clients
             .iter_mut()
             .zip(&mut connections)
@@ -270,10 +271,8 @@ impl Client for Transactor {
                 &fields![0_u8, [id], producer, epoch, 1_u8, 0_u8],
             ));
         }
-        let (topic, batch) = (
-            compact(FLUSHED_TOPIC.as_bytes()),
-            compact(&thin::batch(1, Some((*producer, *epoch)))),
-        );
+        let topic = compact(FLUSHED_TOPIC.as_bytes());
+        let batch = compact(&thin::batch(1, Some((*producer, *epoch))));
         let body = fields![
             0_u8,
             [id],

@@ -98,7 +98,8 @@ impl Connection {
             .no_error()?
             .skip(8 + 8 + 4 + 4)?
             .0;
-        let (mut at, mut next) = (0, offset);
+        let mut at = 0;
+        let mut next = offset;
         while let Ok(length) = Response(&records[at..])
             .skip(LENGTH_AT)
             .and_then(|rest| rest.number(4))
@@ -240,7 +241,8 @@ pub(super) fn write_to_each(
     topic: &str,
     partitions: u32,
 ) -> Result<Vec<String>> {
-    let (mut leaders, record) = (vec![String::new(); partitions as usize], batch(1, None));
+    let mut leaders = vec![String::new(); partitions as usize];
+    let record = batch(1, None);
     retry("partitions take no record", || {
         for address in addresses {
             let left: Vec<u32> = (0..partitions)
@@ -252,7 +254,8 @@ pub(super) fn write_to_each(
             let mut connection = Connection::to(address)?;
             let mut response = connection.ask(&produce(topic, &left, &record))?;
             for _ in 0..response.skip(4)?.skip_text()?.number(4)? {
-                let (index, code) = (response.number(4)? as usize, response.number(2)?);
+                let index = response.number(4)? as usize;
+                let code = response.number(2)?;
                 response.skip(3 * 8)?;
                 if code == 0 {
                     leaders

@@ -24,7 +24,9 @@ pub(super) fn rows(name: &str) -> [Row; 2] {
 }
 
 pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
-    let (tools, runs, mib) = (bench.tools, bench.options.runs, bench.options.mib);
+    let tools = bench.tools;
+    let runs = bench.options.runs;
+    let mib = bench.options.mib;
     for (batches, batch_bytes) in BATCHES {
         let rows = [
             "unflushed produce",
@@ -146,7 +148,8 @@ fn consume(tools: &Tools, server: &Server, topic: &str, mib: u64) -> Result<()> 
 /// Reads what [`fill`] has written to one partition.
 pub(super) fn read_all(server: &Server, topic: &str, mib: u64) -> Result<()> {
     let mut connection = Connection::to(&server.addresses[0])?;
-    let (mut offset, mut bytes) = (1, 0);
+    let mut offset = 1;
+    let mut bytes = 0;
     while offset <= count(mib) as i64 {
         let (next, fetched) = connection.fetch(topic, offset)?;
         ensure!(next > offset, "`{topic}` has nothing at offset {offset}");

@@ -20,7 +20,8 @@ pub(super) fn repeat(
     if server.kind != Kind::Kafka {
         return Ok(());
     }
-    let (begun, mut calm) = (Instant::now(), 0);
+    let begun = Instant::now();
+    let mut calm = 0;
     for number in (0..).take_while(|_| begun.elapsed() < limit) {
         let ((), share) = jit::share_during(&server.pids, || round(number))?;
         println!(

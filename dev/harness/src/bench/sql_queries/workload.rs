@@ -291,7 +291,8 @@ impl Query {
                 .parse()
                 .ok()
         };
-        let (mut digest, mut table) = (Digest::default(), HashMap::new());
+        let mut digest = Digest::default();
+        let mut table = HashMap::new();
         for line in lines.lines() {
             let keyed = line
                 .split_once(' ')
@@ -323,7 +324,8 @@ pub(super) fn generate(
     let opened = |id: u64| start_ms + id.saturating_sub(ACTIVE) * TURNOVER / PACE - 1;
     let details = |id: u64| format!(r#""seller":{},"category":{}"#, id * 7 % 997, id % 5);
     for id in 0..ACTIVE + events / TURNOVER + 1 {
-        let (opened, details) = (opened(id), details(id));
+        let opened = opened(id);
+        let details = details(id);
         writeln!(
             auctions,
             r#"{id} {{"id":"{id}",{details},"item":"item number {id}","ts":{opened}}}"#
@@ -331,20 +333,19 @@ pub(super) fn generate(
     }
     let [mut all, mut filtered, mut joined, mut sessions, mut early] = [Digest::default(); 5];
     let mut by_auction: HashMap<u64, Vec<Bid>> = HashMap::new();
-    let (mut slices, mut open_sessions, mut random) = (HashMap::new(), HashMap::new(), 1_u64);
+    let mut slices = HashMap::new();
+    let mut open_sessions = HashMap::new();
+    let mut random = 1_u64;
     for number in 0..events {
         random = random
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        let (oldest, ts) = (number / TURNOVER + 1, start_ms + number / PACE);
-        let (auction, bidder) = (
-            oldest + (random >> 44) % ACTIVE,
-            oldest + (random >> 24) % ACTIVE,
-        );
-        let (price, channel) = (
-            (random >> 12) % 1_000_000,
-            ["web", "mobile", "telephone", "partner"][number as usize % 4],
-        );
+        let oldest = number / TURNOVER + 1;
+        let ts = start_ms + number / PACE;
+        let auction = oldest + (random >> 44) % ACTIVE;
+        let bidder = oldest + (random >> 24) % ACTIVE;
+        let price = (random >> 12) % 1_000_000;
+        let channel = ["web", "mobile", "telephone", "partner"][number as usize % 4];
         let bid = format!(
             r#"{{"auction":"{auction}","bidder":{bidder},"price":{price},"channel":"{channel}","url":"https://auctions.example/items/{auction}/bid?from={channel}","ts":{ts},"extra":"{random:032x}{number:032x}"}}"#
         );
@@ -375,7 +376,9 @@ pub(super) fn generate(
     open_sessions
         .into_values()
         .for_each(|(_, count)| sessions.add_count(count));
-    let (hops, mut tumbling, mut hopping) = (WINDOW / HOP, HashMap::new(), HashMap::new());
+    let hops = WINDOW / HOP;
+    let mut tumbling = HashMap::new();
+    let mut hopping = HashMap::new();
     for ((auction, slice), count) in slices {
         *tumbling.entry((auction, slice / hops)).or_insert(0) += count;
         (0..hops).for_each(|hop| *hopping.entry((auction, slice - hop)).or_insert(0) += count);
@@ -426,8 +429,9 @@ fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
             .rev()
             .take(3)
             .for_each(|price| top.add_count(*price));
-        let (mut last_times, mut channels, mut time_before) =
-            (HashMap::new(), HashMap::new(), bids[0].ts);
+        let mut last_times = HashMap::new();
+        let mut channels = HashMap::new();
+        let mut time_before = bids[0].ts;
         for bid in bids {
             if last_times.insert(bid.bidder, bid.ts).is_none() {
                 add(&mut first, bid.ts);

@@ -41,7 +41,9 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         ..Setup::of(session.kind)
     };
     let nodes = Nodes::start(session.tools, &session.folder("nodes"), setup)?;
-    let (brokers, logs, tools) = (nodes.bootstrap(), session.logs()?, session.tools);
+    let brokers = nodes.bootstrap();
+    let logs = session.logs()?;
+    let tools = session.tools;
     for (name, is_group) in [("assigned", false), ("grouped", true)] {
         let mut job = Job {
             name,
@@ -152,7 +154,8 @@ impl Job<'_> {
     }
 
     fn start(&mut self, number: usize, size: u32) -> Result<Process> {
-        let (name, id) = (self.name, format!("{}-{number}", self.name));
+        let name = self.name;
+        let id = format!("{}-{number}", self.name);
         let mut command = broker::java(&self.libraries, COPIER);
         command.args([
             "--broker-list",

@@ -14,7 +14,8 @@ const NUMBERS: u64 = 10_000;
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(SETTINGS)?;
     // Flink cannot load the classes of a program that runs from its source.
-    let (libraries, compiled) = (session.tools.flink_classes(), session.folder("classes"));
+    let libraries = session.tools.flink_classes();
+    let compiled = session.folder("classes");
     let mut javac = process::command("javac");
     javac
         .args(["-proc:none", "-cp", &libraries, &source("FlinkSink"), "-d"])

@@ -34,7 +34,8 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         ..Setup::of(session.kind)
     };
     let nodes = Nodes::start(session.tools, &session.folder("nodes"), setup)?;
-    let (brokers, logs) = (nodes.bootstrap(), session.logs()?);
+    let brokers = nodes.bootstrap();
+    let logs = session.logs()?;
     let java = Java::at(session.tools, &brokers);
     session.check(
         "accepted and rejected records come once, and released ones five times",

@@ -17,10 +17,8 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         }
         // The topics of the test have fixed names, so each run needs a broker of its own.
         let mut broker = session.broker_of(session.kind, protocol, SETTINGS)?;
-        let (tools, log) = (
-            session.tools,
-            session.logs()?.join(format!("{protocol}.log")),
-        );
+        let tools = session.tools;
+        let log = session.logs()?.join(format!("{protocol}.log"));
         session.check(&name, || {
             let mut smoke = program(&source("Smoke"), &tools.smoke_test_classes());
             process::between(

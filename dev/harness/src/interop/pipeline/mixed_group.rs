@@ -43,7 +43,8 @@ pub(super) fn run(tools: &Tools, folder: &Path) -> Result<()> {
         )
     };
     let mut workers = [start(Kind::Mainstem)?, start(Kind::Kafka)?];
-    let (path, is_over) = (folder.join("lines.txt"), AtomicBool::new(false));
+    let path = folder.join("lines.txt");
+    let is_over = AtomicBool::new(false);
     let file = File::create(&path)?;
     let (killed, written) = thread::scope(|scope| {
         let writer = scope.spawn(|| write_lines(file, &is_over));

@@ -48,7 +48,8 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         ("controller.quorum.voters", true),
         ("controller.quorum.bootstrap.servers", false),
     ] {
-        let (tools, folder) = (session.tools, session.folder(voters));
+        let tools = session.tools;
+        let folder = session.folder(voters);
         session.check(
             &format!("no record is lost or repeated, with {voters}"),
             || {
@@ -267,10 +268,8 @@ impl Cluster<'_> {
             );
             settings += &self.credentials.stores();
         }
-        let (file, address) = (
-            self.folder.join(format!("{listener}.properties")),
-            self.address(0, listener),
-        );
+        let file = self.folder.join(format!("{listener}.properties"));
+        let address = self.address(0, listener);
         fs::write(&file, settings)?;
         let mut command = Java::at(self.tools, &address)
             .command(PRODUCER, &["--topic", listener, "--throughput", "200"]);

@@ -74,10 +74,8 @@ fn comments_strings_and_tests_are_free() {
 
 #[test]
 fn modules_of_a_layer_form_no_circle() {
-    let (a, b) = (
-        ("api/a", "mod child; use child::X; use super::b::B;"),
-        ("api/b", "use crate::api::c;"),
-    );
+    let a = ("api/a", "mod child; use child::X; use super::b::B;");
+    let b = ("api/b", "use crate::api::c;");
     check(
         &[a, b, ("api/c", ""), ("api/a/child", "use super::*;")],
         &[],
@@ -115,7 +113,8 @@ fn imports_that_hide_modules_are_refused() {
 #[test]
 fn a_circle_in_the_real_broker_is_found() {
     let root = crate::workspace::root();
-    let (mut files, mut paths) = (Vec::new(), vec![root.join(SOURCES)]);
+    let mut files = Vec::new();
+    let mut paths = vec![root.join(SOURCES)];
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(

@@ -294,7 +294,8 @@ fn start(node: &Node, events: UnboundedSender<(i32, Event)>) -> io::Result<u32> 
     // A terminal sends Ctrl-C to a whole process group. This command tells the nodes itself.
     let mut child = process::in_own_group(&mut command).spawn()?;
     let pid = child.id();
-    let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
+    let stdin = child.stdin.take();
+    let stdout = child.stdout.take();
     let id = node.id;
     thread::spawn(move || {
         // Stays open until the node has ended. If this process ends first, the node notices.

@@ -90,14 +90,12 @@ async fn replay(arguments: Replay) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     let replay = dead_letters::Replay::prepare(&cluster, config, options).await?;
     let (report, result) = replay.of_connector(arguments.connector).run().await;
-    let (queue, verb) = (
-        arguments.topic,
-        if arguments.dry_run {
-            "would send"
-        } else {
-            "sent"
-        },
-    );
+    let queue = arguments.topic;
+    let verb = if arguments.dry_run {
+        "would send"
+    } else {
+        "sent"
+    };
     for (topic, count) in &report.sent {
         output::say(&format!("{verb} {count} of {queue} to {topic}"))?;
     }

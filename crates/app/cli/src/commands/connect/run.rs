@@ -76,7 +76,8 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     roles::run(aborted, async move |node| {
         let role = node::connect::start(&settings, settings.bind()?)?;
         let worker = role.worker().clone();
-        let (address, scheme) = (node.add(role), worker.security().scheme());
+        let address = node.add(role);
+        let scheme = worker.security().scheme();
         for (name, config) in connectors {
             let created = worker.put_or_forward(&name, config).await;
             created.map_err(|problem| {

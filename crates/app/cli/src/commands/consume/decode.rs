@@ -248,11 +248,9 @@ impl Decoder {
         let Some((api, decoder)) = &self.registry else {
             return Ok(None);
         };
-        let (findings, id, mut json) = (
-            findings(&mut self.topics, candidate),
-            candidate.id,
-            String::new(),
-        );
+        let findings = findings(&mut self.topics, candidate);
+        let id = candidate.id;
+        let mut json = String::new();
         let problem = match decoder.to_json(candidate.bytes, candidate.header, &mut json) {
             Ok(_) => {
                 self.fetched.insert(id);
@@ -323,7 +321,8 @@ impl Decoder {
             let Candidate {
                 topic, offset, id, ..
             } = candidate;
-            let (part, problem) = (candidate.part.name(), terminal::visible(problem));
+            let part = candidate.part.name();
+            let problem = terminal::visible(problem);
             note!(
                 "warning: the {part} at offset {offset} of `{topic}` seems to have the schema {id}, but {problem}; such {part}s are written as they are"
             );

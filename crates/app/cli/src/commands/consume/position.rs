@@ -183,7 +183,8 @@ fn times_of(text: &str) -> Result<Span, String> {
         return whole;
     }
     for (at, _) in text.match_indices(':') {
-        let (from, until) = (&text[..at], &text[at + 1..]);
+        let from = &text[..at];
+        let until = &text[at + 1..];
         let from_ms = if from.is_empty() {
             None
         } else {

@@ -75,9 +75,11 @@ fn table_row(out: &mut Vec<u8>, found: &RecordView<'_>) {
         empty if empty.is_empty() => "-".to_owned(),
         list => list.join(","),
     };
-    let (partition, offset) = (found.partition, record.offset);
+    let partition = found.partition;
+    let offset = record.offset;
     let time = time(record.timestamp).unwrap_or_else(|| "-".to_owned());
-    let (key, value) = (cell(found.shown_key()), cell(found.shown_value()));
+    let key = cell(found.shown_key());
+    let value = cell(found.shown_value());
     let line =
         format!("{partition:>9}  {offset:>8}  {time:<24}  {key:<12}  {headers:<16}  {value}\n");
     out.extend_from_slice(line.as_bytes());

@@ -55,7 +55,8 @@ pub(super) async fn check_start(flows: &[Settings], is_strict: bool) -> Result<(
 }
 
 pub(super) async fn show(flows: &[Settings], format: Format) -> Result<(), Failure> {
-    let (mut rows, mut open) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut open = Vec::new();
     for flow in flows {
         for Finding {
             area,

@@ -25,7 +25,8 @@ impl<'a> Limits<'a> {
     pub(super) fn new(cluster: &'a Cluster, config: &Config) -> Self {
         // The size of a compressed batch is not known before.
         let is_known = config.compression != Codec::new(Compression::None);
-        let (max_request_size, max_message_bytes) = (config.max_request_size, usize::MAX);
+        let max_request_size = config.max_request_size;
+        let max_message_bytes = usize::MAX;
         let max_unchecked_size = if is_known {
             max_request_size
         } else {

@@ -140,7 +140,8 @@ impl<'a> RecordSender<'a> {
     async fn files(&mut self) -> Result<(), SendError> {
         for path in &self.arguments.files {
             // Reads one byte more than the limit, to see whether the file is too large.
-            let (file, limit) = (path.clone(), self.limits.max_request_size as u64 + 1);
+            let file = path.clone();
+            let limit = self.limits.max_request_size as u64 + 1;
             let content = run_blocking(move || {
                 let mut content = Vec::new();
                 File::open(file)?
@@ -184,9 +185,11 @@ impl<'a> RecordSender<'a> {
     async fn lines(&mut self) -> Result<(), SendError> {
         let delimiter = self.arguments.delimiter.as_deref().unwrap_or(b"\n");
         let splitter = Splitter::new(delimiter);
-        let (mut input, mut used) = (self.arguments.input().await?, 0);
+        let mut input = self.arguments.input().await?;
+        let mut used = 0;
         let has_lines = delimiter == b"\n" && !self.arguments.json && self.encoders.value.is_none();
-        let (mut ends, mut is_first) = (LineEnds::default(), true);
+        let mut ends = LineEnds::default();
+        let mut is_first = true;
         loop {
             ready(&input.source).await.map_err(|error| broken(&error))?;
             let chunk = match input
@@ -231,8 +234,10 @@ impl<'a> RecordSender<'a> {
     }
 
     async fn formatted(&mut self, template: &Template) -> Result<(), SendError> {
-        let (mut input, mut used) = (self.arguments.input().await?, 0);
-        let (mut ends, mut is_first) = (LineEnds::default(), template.is_text());
+        let mut input = self.arguments.input().await?;
+        let mut used = 0;
+        let mut ends = LineEnds::default();
+        let mut is_first = template.is_text();
         loop {
             ready(&input.source).await.map_err(|error| broken(&error))?;
             let (unread, grew) = input.more(used).map_err(|error| broken(&error))?;
@@ -383,10 +388,8 @@ impl<'a> RecordSender<'a> {
                 ..
             },
         ) = (batch_size(record), &self.limits);
-        let (is_above_topic, is_above_request) = (
-            read > *max_message_bytes,
-            self.limits.is_above_request(read),
-        );
+        let is_above_topic = read > *max_message_bytes;
+        let is_above_request = self.limits.is_above_request(read);
         let size = match unread {
             Some(unread) => (read as u64 + unread).to_string(),
             None => format!("more than {max_request_size}"),
@@ -504,7 +507,8 @@ impl<'a> RecordSender<'a> {
         if is_known(self.partitions) {
             return Ok(());
         }
-        let (cluster, topic) = (self.limits.cluster, &self.arguments.topic);
+        let cluster = self.limits.cluster;
+        let topic = &self.arguments.topic;
         self.partitions = cluster
             .topic(topic, OnUnknownTopic::Create)
             .await?

@@ -147,7 +147,9 @@ struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     fn fields(&mut self, pieces: &[Piece]) -> Result<ParsedRecord<'a>, ParseError> {
         let mut parsed = ParsedRecord::default();
-        let (mut key_length, mut value_length, mut header_count) = (None, None, None);
+        let mut key_length = None;
+        let mut value_length = None;
+        let mut header_count = None;
         for (nth, piece) in pieces.iter().enumerate() {
             let next = match pieces.get(nth + 1) {
                 Some(Piece::Literal(bytes)) => Some(bytes.as_slice()),
@@ -326,7 +328,8 @@ mod tests {
     /// All records of the input, as `key=value`, when it comes in one piece; and the same when it comes byte by byte.
     fn read(format: &str, input: &[u8]) -> Result<Vec<String>, ParseError> {
         let template: Template = format.parse().unwrap();
-        let (mut whole, mut at) = (Vec::new(), 0);
+        let mut whole = Vec::new();
+        let mut at = 0;
         while at < input.len() {
             let (record, length) = template.read(&input[at..], true)?;
             // No shorter input gives another record, unless it is the end.

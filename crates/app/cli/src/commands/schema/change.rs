@@ -34,7 +34,8 @@ impl Document for Registration<'_> {
 }
 
 pub(super) fn register(arguments: &Register) -> Result<(), Failure> {
-    let (api, subject) = (arguments.registry.api()?, &arguments.subject);
+    let api = arguments.registry.api()?;
+    let subject = &arguments.subject;
     let schema = LocalSchema::read(&arguments.file, &arguments.reading, &api)?
         .definition(&api, IfNew::Register)?;
     let (stored, created) = match files::lookup(&api, subject, &schema, arguments.normalize)? {
@@ -44,7 +45,8 @@ pub(super) fn register(arguments: &Register) -> Result<(), Failure> {
             true,
         ),
     };
-    let (version, id) = (number(&stored["version"]), number(&stored["id"]));
+    let version = number(&stored["version"]);
+    let id = number(&stored["id"]);
     match arguments.output.format {
         Format::Table if created => output::say(&format!(
             "registered version {version} of `{subject}` with the id {id}"
@@ -84,7 +86,8 @@ impl Document for Verdict<'_> {
 }
 
 pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
-    let (api, subject) = (arguments.registry.api()?, &arguments.subject);
+    let api = arguments.registry.api()?;
+    let subject = &arguments.subject;
     let schema = LocalSchema::read(&arguments.file, &arguments.reading, &api)?
         .definition(&api, IfNew::Fail)?;
     let level = level(&api, Some(subject))?;
@@ -192,7 +195,8 @@ fn level(api: &Api, subject: Option<&str>) -> Result<String, Failure> {
 }
 
 pub(super) fn compatibility(arguments: &Compatibility) -> Result<(), Failure> {
-    let (api, subject) = (arguments.registry.api()?, arguments.subject.as_deref());
+    let api = arguments.registry.api()?;
+    let subject = arguments.subject.as_deref();
     // A level may be set before the first version, but the name may also be a typo.
     if let Some(subject) = subject
         && api.versions(subject, false)?.is_empty()
@@ -278,10 +282,8 @@ struct Target {
 
 impl Target {
     fn find(api: &Api, subject: &str, arguments: &Delete) -> Result<Self, Failure> {
-        let (active, all) = (
-            api.versions(subject, false)?,
-            api.versions(subject, arguments.permanent)?,
-        );
+        let active = api.versions(subject, false)?;
+        let all = api.versions(subject, arguments.permanent)?;
         let Some(version) = &arguments.version else {
             let name = format!(
                 "subject `{subject}` with {}",

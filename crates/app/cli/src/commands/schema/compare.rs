@@ -153,7 +153,8 @@ impl Comparison<'_> {
             (_, value) => value,
         });
         if first != second {
-            let (subject, property) = (subject.map(str::to_owned), property.to_owned());
+            let subject = subject.map(str::to_owned);
+            let property = property.to_owned();
             self.mismatches.push(Mismatch {
                 subject,
                 version,

@@ -48,7 +48,8 @@ struct Side {
 }
 
 pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
-    let (api, subject) = (arguments.registry.api()?, &arguments.subject);
+    let api = arguments.registry.api()?;
+    let subject = &arguments.subject;
     let latest = "latest".to_owned();
     let (old, new) = match &arguments.sides[..] {
         [old, new, ..] => (old.clone(), new.clone()),
@@ -66,7 +67,8 @@ pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
             [] => return Err(api.missing(subject, "latest")),
         },
     };
-    let (old, new) = (side(&api, arguments, &old)?, side(&api, arguments, &new)?);
+    let old = side(&api, arguments, &old)?;
+    let new = side(&api, arguments, &new)?;
     let config = api
         .get(&format!(
             "/config/{}?defaultToGlobal=true",
@@ -152,7 +154,8 @@ fn changed_lines(old: &str, new: &str) -> Vec<String> {
         &old.lines().collect::<Vec<_>>(),
         &new.lines().collect::<Vec<_>>(),
     );
-    let (mut lines, mut is_skipping) = (Vec::new(), true);
+    let mut lines = Vec::new();
+    let mut is_skipping = true;
     for (index, (mark, line)) in marked.iter().enumerate() {
         let around = &marked
             [index.saturating_sub(CONTEXT_LINES)..marked.len().min(index + CONTEXT_LINES + 1)];
@@ -181,9 +184,11 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
         .zip(new[start..].iter().rev())
         .take_while(|(old, new)| old == new)
         .count();
-    let (removed, added) = (&old[start..old.len() - end], &new[start..new.len() - end]);
+    let removed = &old[start..old.len() - end];
+    let added = &new[start..new.len() - end];
     // The number of common lines from each pair of lines on. Without it, all lines count as changed.
-    let (width, mut common) = (added.len() + 1, Vec::new());
+    let width = added.len() + 1;
+    let mut common = Vec::new();
     if removed.len().saturating_mul(added.len()) <= MAX_LINE_PAIRS {
         common = vec![0_u16; (removed.len() + 1) * width];
         for (row, old) in removed.iter().enumerate().rev() {
@@ -198,7 +203,8 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
         }
     }
     let mut marked: Vec<(char, &str)> = old[..start].iter().map(|line| (' ', *line)).collect();
-    let (mut row, mut column) = (0, 0);
+    let mut row = 0;
+    let mut column = 0;
     loop {
         let at = row * width + column;
         let (mark, line) = match (removed.get(row), added.get(column)) {

@@ -336,7 +336,8 @@ fn imports(format: Format, text: &str) -> Result<Vec<String>, schema::ParseError
         Format::Avro => Vec::new(),
         Format::Json => {
             let json = serde_json::from_str(text).unwrap_or_default();
-            let (mut waiting, mut names) = (vec![&json], Vec::new());
+            let mut waiting = vec![&json];
+            let mut names = Vec::new();
             while let Some(value) = waiting.pop() {
                 match value {
                     Value::Array(items) => waiting.extend(items.iter().rev()),

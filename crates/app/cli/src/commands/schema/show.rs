@@ -72,10 +72,8 @@ pub(super) fn list(arguments: &List) -> Result<(), Failure> {
         Vec::new()
     };
     for subject in &arguments.subjects {
-        let (active, all) = (
-            api.versions(subject, false)?,
-            api.versions(subject, arguments.deleted)?,
-        );
+        let active = api.versions(subject, false)?;
+        let all = api.versions(subject, arguments.deleted)?;
         if all.is_empty() {
             return Err(api.missing(subject, "latest"));
         }
@@ -204,8 +202,11 @@ pub(super) fn readable(language: Language, text: &str) -> String {
 /// Indents JSON. Numbers and strings stay as they are written.
 fn indented(json: &str) -> String {
     const MAX_INDENTED_LEVELS: usize = 100;
-    let (mut out, mut depth) = (String::new(), 0_usize);
-    let (mut is_string, mut is_escaped, mut last) = (false, false, ' ');
+    let mut out = String::new();
+    let mut depth = 0_usize;
+    let mut is_string = false;
+    let mut is_escaped = false;
+    let mut last = ' ';
     for character in json.chars() {
         if is_string {
             is_string = character != '"' || is_escaped;
@@ -213,8 +214,8 @@ fn indented(json: &str) -> String {
         } else if character.is_whitespace() {
             continue;
         } else {
-            let (is_opened, is_closing) =
-                (matches!(last, '{' | '['), matches!(character, '}' | ']'));
+            let is_opened = matches!(last, '{' | '[');
+            let is_closing = matches!(character, '}' | ']');
             depth = (depth + usize::from(is_opened)).saturating_sub(is_closing.into());
             if last == ',' || is_opened != is_closing {
                 out.push('\n');

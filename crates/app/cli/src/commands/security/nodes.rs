@@ -74,7 +74,8 @@ impl Node {
     }
 
     pub(super) fn address(&self, offset: u16) -> String {
-        let (host, port) = (&self.host, self.port + offset);
+        let host = &self.host;
+        let port = self.port + offset;
         if host.contains(':') {
             format!("[{host}]:{port}")
         } else {

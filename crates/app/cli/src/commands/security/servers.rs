@@ -114,11 +114,9 @@ impl Server {
             replicas,
         } = *placement;
         let path = |name: &str| folder.join(name).display().to_string();
-        let (trusted, login, factor) = (
-            path(CA_CERTIFICATE),
-            format!("{}:{password}", self.user()),
-            replicas.to_string(),
-        );
+        let trusted = path(CA_CERTIFICATE);
+        let login = format!("{}:{password}", self.user());
+        let factor = replicas.to_string();
         let [registry, connect, sql, _] = Self::ALL.map(|server| server.url(machine));
         let mut settings = Properties::new();
         let mut set =

@@ -198,7 +198,8 @@ impl Session {
         };
         let headings: Vec<String> = names.iter().map(cell).collect();
         let width = output::width();
-        let (mut rows, mut ended) = (Vec::new(), false);
+        let mut rows = Vec::new();
+        let mut ended = false;
         // A person wants to see at once that the query runs.
         let mut deadline =
             (is_push_query && width.is_some()).then(|| Instant::now() + SAMPLING_TIME);

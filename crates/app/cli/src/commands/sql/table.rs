@@ -101,7 +101,8 @@ impl Table {
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for whole in text.lines() {
-        let (mut line, mut used) = (String::new(), 0);
+        let mut line = String::new();
+        let mut used = 0;
         for character in visible(whole).chars() {
             let wide = character.width().unwrap_or_default();
             if used + wide > width && !line.is_empty() {
@@ -126,7 +127,8 @@ mod tests {
 
     #[test]
     fn columns_are_as_wide_as_their_cells() {
-        let (headings, row) = (texts(&["ID", "CITY"]), texts(&["1", "Zürich"]));
+        let headings = texts(&["ID", "CITY"]);
+        let row = texts(&["1", "Zürich"]);
         let table = Table::new(&headings, std::slice::from_ref(&row), None);
         assert_eq!(
             table.row(&headings) + &table.row(&row),
@@ -136,7 +138,8 @@ mod tests {
 
     #[test]
     fn long_cells_go_on_in_the_next_line() {
-        let (headings, row) = (texts(&["ID", "TEXT"]), texts(&["1", "abcdefghijklmnop"]));
+        let headings = texts(&["ID", "TEXT"]);
+        let row = texts(&["1", "abcdefghijklmnop"]);
         let table = Table::new(&headings, std::slice::from_ref(&row), Some(14));
         assert_eq!(table.row(&row), "1   abcdefghij\n    klmnop\n");
         // Wide characters take two columns each.

@@ -196,11 +196,9 @@ struct Line {
 
 impl Line {
     fn of_topic(&TopicRate { topic, rate }: &TopicRate<'_>) -> Self {
-        let (end, partitions, out_of_sync) = (
-            topic.log_end_offsets,
-            topic.partitions,
-            topic.under_replicated,
-        );
+        let end = topic.log_end_offsets;
+        let partitions = topic.partitions;
+        let out_of_sync = topic.under_replicated;
         Self {
             name: visible(&topic.name).into_owned(),
             rest: format!("{rate:>10.1}  {end:>12}  {partitions:>10}  {out_of_sync:>11}"),
@@ -208,10 +206,8 @@ impl Line {
     }
 
     fn of_group(&GroupRate { group, lag_rate }: &GroupRate<'_>) -> Self {
-        let (lag, state) = (
-            or_dash(group.lag),
-            or_dash(group.state.map(GroupState::word)),
-        );
+        let lag = or_dash(group.lag);
+        let state = or_dash(group.state.map(GroupState::word));
         Self {
             name: visible(&group.name).into_owned(),
             rest: format!("{lag:>10}  {lag_rate:>+12.1}  {state}"),
@@ -298,7 +294,8 @@ mod tests {
     }
 
     fn view() -> View {
-        let (start, mut view) = (Instant::now(), View::default());
+        let start = Instant::now();
+        let mut view = View::default();
         view.update(sample(
             start,
             &[("a", 100), ("b", 100)],

@@ -52,10 +52,8 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let (admin, name) = (
-        arguments.cluster.connect_to_change().await?,
-        &arguments.name,
-    );
+    let admin = arguments.cluster.connect_to_change().await?;
+    let name = &arguments.name;
     let selection = PartitionSelection {
         topic: name.clone(),
         partitions: arguments.partition,
@@ -69,7 +67,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let mut ranges = BTreeMap::new();
     for (at, end) in &mut ends {
-        let (earliest, latest) = (starts.get(at).copied().unwrap_or(0), *end);
+        let earliest = starts.get(at).copied().unwrap_or(0);
+        let latest = *end;
         *end = arguments.before_offset.unwrap_or(latest);
         if *end > latest {
             return Err(Error::OffsetOutOfRange {

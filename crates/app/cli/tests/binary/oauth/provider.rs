@@ -45,7 +45,8 @@ impl Provider {
                 .unwrap(),
         );
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (proxy, certificate) = (listener.local_addr().unwrap(), own.cert.pem());
+        let proxy = listener.local_addr().unwrap();
+        let certificate = own.cert.pem();
         let provider = Arc::new(Self {
             proxy,
             certificate,
@@ -113,7 +114,8 @@ impl Provider {
 }
 
 fn read_request(stream: &mut impl Read) -> io::Result<String> {
-    let (mut stream, mut request) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut request = String::new();
     while stream.read_line(&mut request)? > "\r\n".len() {}
     let length = request
         .lines()

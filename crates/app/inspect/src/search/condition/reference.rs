@@ -248,7 +248,9 @@ pub(super) fn as_number(typed: Typed) -> Typed {
 /// Writes `a.b` as ``a->`B` ``. In SQL a dot follows only the name of a source, but people use it for fields, whose names
 /// may be reserved words.
 pub(super) fn with_arrows(text: &str) -> String {
-    let (mut written, mut quote, mut word) = (String::new(), None, None);
+    let mut written = String::new();
+    let mut quote = None;
+    let mut word = None;
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         let is_after_name = word.is_some_and(|first: char| !first.is_ascii_digit());

@@ -15,7 +15,8 @@ fn judge(filter: &str, value: &str) -> (bool, Vec<String>) {
         value: Some(value.as_bytes()),
         headers: Default::default(),
     };
-    let (key, value) = (Field::plain(b"42"), Field::plain(value.as_bytes()));
+    let key = Field::plain(b"42");
+    let value = Field::plain(value.as_bytes());
     let mut condition = Condition::parse(filter).unwrap();
     let matches = condition.matches(&Subject {
         partition: 3,

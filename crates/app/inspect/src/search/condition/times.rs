@@ -23,7 +23,8 @@ pub(super) fn sortable(text: &str) -> Option<String> {
 
 /// Returns the expression with [`sortable`] times, if all it does is compare columns with times.
 pub(super) fn comparison(expression: &Expression) -> Option<Expression> {
-    let (mut has_time, mut has_other) = (false, false);
+    let mut has_time = false;
+    let mut has_other = false;
     let rewritten = expression.rewrite(&mut |part| match part {
         Expression::Comparison { .. }
         | Expression::Between { .. }

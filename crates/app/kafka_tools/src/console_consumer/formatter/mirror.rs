@@ -25,7 +25,8 @@ impl Mirror {
                 .ok_or_else(|| format!("the record at offset {} has no {name}", record.offset))?;
             Ok::<_, String>(Reader::new(part.to_vec()))
         };
-        let (mut key, mut value) = (bytes(record.key, "key")?, bytes(record.value, "value")?);
+        let mut key = bytes(record.key, "key")?;
+        let mut value = bytes(record.value, "value")?;
         let shown = self.read(&mut key, &mut value);
         let shown = shown.map_err(|error| {
             format!(
@@ -42,7 +43,8 @@ impl Mirror {
         Ok(match self {
             Self::Checkpoint => {
                 self.version(value)?;
-                let (upstream, downstream) = (value.read_i64()?, value.read_i64()?);
+                let upstream = value.read_i64()?;
+                let downstream = value.read_i64()?;
                 let metadata = text(value)?;
                 let group = text(key)?;
                 format!(
@@ -53,7 +55,8 @@ impl Mirror {
             }
             Self::Heartbeat => {
                 self.version(value)?;
-                let (source, target) = (text(key)?, text(key)?);
+                let source = text(key)?;
+                let target = text(key)?;
                 format!(
                     "sourceClusterAlias={source}, targetClusterAlias={target}, timestamp={}",
                     value.read_i64()?

@@ -13,10 +13,8 @@ const SERVER: &str = "mainstem.audit.topic.enable=true\nmainstem.http.trusted.pr
 const CLIENT: &str = "192.0.2.7";
 
 fn start_console(fixture: &mut Fixture, registry: SocketAddr) -> SocketAddr {
-    let (client, folder) = (
-        client_settings(&fixture.bootstrap, "admin"),
-        fixture.folder.path().display(),
-    );
+    let client = client_settings(&fixture.bootstrap, "admin");
+    let folder = fixture.folder.path().display();
     let text = format!(
         "{client}\n{SERVER}\nmainstem.http.ssl.keystore.location={folder}/key.pem\n\
          schema.registry.url=https://{registry}\nschema.registry.ssl.truststore.location={folder}/ca.pem"

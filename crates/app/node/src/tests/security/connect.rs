@@ -32,7 +32,8 @@ pub(super) async fn start(fixture: &mut Fixture, settings: &str) -> SocketAddr {
 
 /// Returns the address of a worker that goes on running.
 pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
-    let (leader, follower) = (start(fixture, WORKER).await, start(fixture, WORKER).await);
+    let leader = start(fixture, WORKER).await;
+    let follower = start(fixture, WORKER).await;
     fixture
         .allow(
             "reader",
@@ -224,10 +225,8 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
 /// Kafka Connect's own settings. The worker's connection to Kafka has no TLS, so `ssl.*` is for the port alone.
 async fn check_users_of_a_file(fixture: &mut Fixture) {
     let package = "org.apache.kafka.connect.rest.basic.auth.extension";
-    let (jaas, users) = (
-        fixture.folder.path().join("jaas.conf"),
-        fixture.folder.path().join("users.properties"),
-    );
+    let jaas = fixture.folder.path().join("jaas.conf");
+    let users = fixture.folder.path().join("users.properties");
     fs::write(
         jaas,
         format!("KafkaConnect {{ {package}.PropertyFileLoginModule required file={users:?}; }};"),

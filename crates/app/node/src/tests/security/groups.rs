@@ -30,7 +30,8 @@ pub(super) async fn check(fixture: &mut Fixture) {
         permission: AclPermission::Allow,
     };
     fixture.admin.create_acls(&[acl]).await.only().unwrap();
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::default();
+    let key = KeyPair::generate().unwrap();
     params
         .distinguished_name
         .push(DnType::OrganizationalUnitName, "lab");

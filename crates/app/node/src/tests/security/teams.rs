@@ -88,7 +88,8 @@ pub(super) async fn check(fixture: &mut Fixture, registry: SocketAddr, sql: Sock
 impl Platform<'_> {
     /// Lets a team fill its topic `TEAM-data` with one record, which has the text `TEAM-private`.
     async fn set_up(&self, team: &str) {
-        let (file, topic) = (self.path(&format!("{team}/in")), format!("{team}-data"));
+        let file = self.path(&format!("{team}/in"));
+        let topic = format!("{team}-data");
         self.create_topic(&topic).await;
         fs::create_dir(self.path(team)).unwrap();
         fs::write(&file, format!("{team}-private\n")).unwrap();

@@ -45,7 +45,8 @@ struct Shares<'a> {
 
 impl<'a> Shares<'a> {
     fn new(group: &'a Group<'a>) -> Self {
-        let (partitions, members) = (group.partitions.len(), group.members.len());
+        let partitions = group.partitions.len();
+        let members = group.members.len();
         Self {
             group,
             owners: vec![None; partitions],

@@ -170,7 +170,8 @@ fn newer_versions_are_read_and_broken_bytes_refused() {
 
 #[test]
 fn user_data_is_kafkas() {
-    let (owned, nothing) = (partitions("a0.a2.b1"), BTreeSet::new());
+    let owned = partitions("a0.a2.b1");
+    let nothing = BTreeSet::new();
     for (assignor, generation, owned, hex) in [
         (Assignor::Range, 7, &owned, None),
         (Assignor::RoundRobin, 7, &owned, None),

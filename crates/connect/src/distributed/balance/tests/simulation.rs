@@ -319,7 +319,8 @@ fn nothing_runs_twice_and_in_the_end_everything_runs() {
                     .count()
             };
             let counts: Vec<_> = group.workers.values().map(count).collect();
-            let (least, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+            let least = counts.iter().min().unwrap();
+            let most = counts.iter().max().unwrap();
             assert!(
                 most - least <= 1,
                 "seed {seed}: the workers have {counts:?}"

@@ -48,7 +48,8 @@ impl SchemaCache {
         reader: &mut Reader<'_>,
         defaults: bool,
     ) -> Result<Option<Arc<Schema>>> {
-        let (buffer, start) = (reader.buffer(), reader.position());
+        let buffer = reader.buffer();
+        let start = reader.position();
         // An object ends with its brace, so the same bytes are the same value whatever follows.
         if let Some((text, schema)) = lock(&self.last)
             .as_ref()
@@ -280,7 +281,8 @@ fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
     let Token::Array = list.token()? else {
         return Err(no_fields());
     };
-    let (mut all, mut first) = (Schema::structure(), true);
+    let mut all = Schema::structure();
+    let mut first = true;
     while list.element(&mut first)? {
         let position = list.skip()?.start;
         let mut field = list.at(position);

@@ -56,7 +56,8 @@ impl JsonPath {
 
     /// `None` if the path leads to a missing field or to null before it can branch.
     pub(super) fn matches(&self, root: View<'_>) -> Result<Option<bool>> {
-        let (mut node, mut path) = (root, &self.0[..]);
+        let mut node = root;
+        let mut path = &self.0[..];
         while let [Segment::Child(selector), rest @ ..] = path {
             let Some(child) = selector.select(node) else {
                 return Ok(None);

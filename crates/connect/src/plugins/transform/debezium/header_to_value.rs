@@ -42,7 +42,8 @@ pub(super) struct HeaderToValue {
 
 impl HeaderToValue {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let (headers, fields) = (config.list("headers"), config.list("fields"));
+        let headers = config.list("headers");
+        let fields = config.list("fields");
         if headers.len() != fields.len() {
             return Err(Error::new(format!(
                 "`fields` has {} names for {} headers",
@@ -74,10 +75,8 @@ fn with_field(schema: &Schema, path: &[Text], field: &Arc<Schema>) -> Result<Arc
             schema.kind().name()
         ))
     };
-    let (fields, empty) = (
-        schema.fields().ok_or_else(no_struct)?,
-        Schema::structure().build()?.optional(),
-    );
+    let fields = schema.fields().ok_or_else(no_struct)?;
+    let empty = Schema::structure().build()?.optional();
     let mut builder = Schema::structure();
     for old in fields {
         let own = if old.name == *name {

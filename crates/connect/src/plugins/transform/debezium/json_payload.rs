@@ -76,7 +76,8 @@ impl Expansion {
     }
 
     fn structure(&self, name: &str, objects: &[&Json]) -> Result<Schema, String> {
-        let (mut fields, mut indexes) = (Vec::<(&str, Vec<&Json>)>::new(), HashMap::new());
+        let mut fields = Vec::<(&str, Vec<&Json>)>::new();
+        let mut indexes = HashMap::new();
         for (field, value) in objects
             .iter()
             .filter_map(|object| object.as_object())

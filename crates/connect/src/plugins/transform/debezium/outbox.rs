@@ -232,7 +232,8 @@ impl EventRouter {
         } else {
             integer(self.column(row, VERSION)?)?
         };
-        let (mut builder, mut values) = (Schema::structure(), Vec::new());
+        let mut builder = Schema::structure();
+        let mut values = Vec::new();
         for (name, Data { schema, value }) in fields {
             builder = builder.field(
                 name,

@@ -47,11 +47,9 @@ pub(super) struct TimezoneConverter {
 
 impl TimezoneConverter {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let (name, included, excluded) = (
-            config.string("converted.timezone"),
-            config.list("include.list"),
-            config.list("exclude.list"),
-        );
+        let name = config.string("converted.timezone");
+        let included = config.list("include.list");
+        let excluded = config.list("exclude.list");
         let zone = DateTimeParser::new().parse_time_zone(name).map_err(|_| {
             Error::new(format!(
                 "converted.timezone is `{name}`; write a zone as in Asia/Tokyo or +09:00"
@@ -63,7 +61,8 @@ impl TimezoneConverter {
             ));
         }
         // A scope also holds for the items behind it.
-        let (mut scope, mut rules) = ("", Vec::new());
+        let mut scope = "";
+        let mut rules = Vec::new();
         for item in included.iter().chain(excluded) {
             let mut rest = item.as_str();
             if let Some(scoped @ ("source" | "topic", _)) = item.split_once(':') {

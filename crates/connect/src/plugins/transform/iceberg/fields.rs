@@ -102,7 +102,8 @@ impl Metadata {
                 .ok_or_else(|| Error::new(format!("external_field is {text}; write NAME,VALUE")))
         });
         let (external, constant) = external.transpose()?.unzip();
-        let (name, is_nested) = (config.string("field_name"), config.boolean("nested"));
+        let name = config.string("field_name");
+        let is_nested = config.boolean("nested");
         let fields = [
             ("topic", Schema::string()),
             ("partition", Schema::int32()),

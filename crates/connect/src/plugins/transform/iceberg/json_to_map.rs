@@ -65,7 +65,8 @@ impl Transformation for JsonToMap {
                 .filter_map(|(name, value)| Some((name.as_str()?, schema_of(value)?, value)))
                 .collect()
         };
-        let (mut all, mut values) = (Schema::structure(), Vec::new());
+        let mut all = Schema::structure();
+        let mut values = Vec::new();
         for (name, schema, value) in fields {
             values.push(convert(value, &schema));
             all = all.field(name, schema.optional());

@@ -85,13 +85,12 @@ impl TextSession {
 
     /// Begins a query, and returns the names of its columns.
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<String>, Error> {
-        let ((sender, parts), (named, names)) = (mpsc::channel(1), oneshot::channel());
+        let (sender, parts) = mpsc::channel(1);
+        let (named, names) = oneshot::channel();
         self.parts = Some(parts);
-        let (mut client, sql, place) = (
-            Arc::clone(&self.client).lock_owned().await,
-            sql.to_owned(),
-            self.place.clone(),
-        );
+        let mut client = Arc::clone(&self.client).lock_owned().await;
+        let sql = sql.to_owned();
+        let place = self.place.clone();
         tokio::spawn(async move {
             let end = fetch(&mut client, sql, named, &sender)
                 .await
@@ -175,7 +174,8 @@ async fn fetch(
             .map(|column| column.name_str().into_owned())
             .collect(),
     );
-    let (mut part, mut bytes) = (Vec::new(), 0);
+    let mut part = Vec::new();
+    let mut bytes = 0;
     while let Some(row) = result.next().await? {
         let text = |value| {
             if let Value::Bytes(text) = value {

@@ -104,7 +104,8 @@ fn binary<'a>(id: u32, cells: impl ExactSizeIterator<Item = &'a Cell>) -> Option
 }
 
 fn text<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<u8> {
-    let (mut out, mut element) = (vec![b'{'], String::new());
+    let mut out = vec![b'{'];
+    let mut element = String::new();
     for (index, cell) in cells.enumerate() {
         if index > 0 {
             out.push(b',');

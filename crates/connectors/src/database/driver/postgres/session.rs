@@ -57,7 +57,8 @@ impl DataRow {
 
     /// Where the values are in the message. A null has no place.
     pub(super) fn ranges(&self) -> impl Iterator<Item = Option<Range<usize>>> {
-        let (body, mut at) = (&self.0[..], 2);
+        let body = &self.0[..];
+        let mut at = 2;
         std::iter::from_fn(move || {
             let length = i32::from_be_bytes(*body.get(at..)?.first_chunk()?);
             at += 4;
@@ -305,11 +306,9 @@ fn fields(mut body: Bytes) -> Option<Vec<Field>> {
         let name = body.split_to(body.iter().position(|byte| *byte == 0)? + 1);
         let name = String::from_utf8_lossy(&name[..name.len() - 1]).into_owned();
         let mut rest = (body.len() >= 18).then(|| body.split_to(18))?;
-        let (origin, type_id, _size) = (
-            (rest.get_u32(), rest.get_i16()),
-            rest.get_u32(),
-            rest.get_i16(),
-        );
+        let origin = (rest.get_u32(), rest.get_i16());
+        let type_id = rest.get_u32();
+        let _size = rest.get_i16();
         Some(Field {
             name,
             origin,
@@ -328,10 +327,8 @@ pub(super) fn error(body: &[u8]) -> Error {
             .find_map(|field| field.strip_prefix(&[name]));
         found.map(String::from_utf8_lossy)
     };
-    let (state, routine) = (
-        field(b'C').unwrap_or_default(),
-        field(b'R').unwrap_or_default(),
-    );
+    let state = field(b'C').unwrap_or_default();
+    let routine = field(b'R').unwrap_or_default();
     let class = match (&*state, state.get(..2).unwrap_or_default()) {
         ("42P01" | "3F000", _) => ErrorClass::NoTable,
         ("42704" | "55000", _)

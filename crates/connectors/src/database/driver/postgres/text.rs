@@ -84,7 +84,8 @@ impl TextSession {
                 _ => {}
             }
         }
-        let ((sender, batches), (confirmed, wanted)) = (mpsc::channel(2), watch::channel(0));
+        let (sender, batches) = mpsc::channel(2);
+        let (confirmed, wanted) = watch::channel(0);
         tokio::spawn(async move {
             let outcome = pump(&mut self.session, &sender, wanted).await;
             drop(self);
@@ -138,7 +139,8 @@ async fn pump(
 ) -> Result<(), Error> {
     let mut status = interval(STATUS_INTERVAL);
     status.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut batch, mut is_small) = (Vec::new(), false);
+    let mut batch = Vec::new();
+    let mut is_small = false;
     loop {
         select! {
             biased;
@@ -177,7 +179,8 @@ fn collect(
     first: (u8, Bytes),
     batch: &mut Vec<Bytes>,
 ) -> Result<usize, Error> {
-    let (mut next, mut bytes) = (Some(first), 0);
+    let mut next = Some(first);
+    let mut bytes = 0;
     while let Some((kind, body)) = next {
         bytes += body.len();
         match kind {

@@ -20,7 +20,8 @@ fn cursor() -> Paging {
 /// Checks the new items of each response, and the offset behind them. `?` stands for a notice, and `!` for a warning.
 #[track_caller]
 fn check(paging: &Paging, responses: &[&str], expected: &str) -> Position {
-    let (mut position, mut found) = (paging.start(), Vec::new());
+    let mut position = paging.start();
+    let mut found = Vec::new();
     for response in responses {
         let batch = paging
             .advance(&position, paging.page(response.as_bytes(), None).unwrap())

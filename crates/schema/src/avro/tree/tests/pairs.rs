@@ -204,7 +204,8 @@ impl Generator {
         depth: usize,
         record: &mut Json,
     ) -> Option<Json> {
-        let (mut fields, mut defaults) = (Vec::new(), Some(json!({})));
+        let mut fields = Vec::new();
+        let mut defaults = Some(json!({}));
         for index in (0..4).filter(|index| dice.roll(30 + index, 3) > 0) {
             let dice = dice.at(40 + index);
             let (type_, default) = self.any(dice.at(0), namespace, depth + 1);

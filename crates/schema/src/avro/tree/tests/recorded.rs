@@ -58,7 +58,8 @@ fn hex(bytes: Option<&[u8]>) -> String {
 
 /// Returns our answers in the form of `AvroJudge.java`.
 fn answers(case: &Case) -> [String; 4] {
-    let (reader, writer) = (parse(&case.reader), parse(&case.writer));
+    let reader = parse(&case.reader);
+    let writer = parse(&case.writer);
     let text = |tree: &Option<Arc<Tree>>| {
         tree.as_ref()
             .map_or_else(|| "-".to_owned(), |tree| tree.canonical_text())
@@ -103,7 +104,8 @@ fn hashed(answers: &[impl AsRef<str>]) -> String {
 fn answers_are_those_of_java() {
     let recorded: Vec<&str> = include_str!("answers.txt").lines().collect();
     assert_eq!(recorded.len() as u64, CASES);
-    let (mut kinds, mut resolved) = (BTreeSet::new(), 0);
+    let mut kinds = BTreeSet::new();
+    let mut resolved = 0;
     for (number, recorded) in (0..).zip(recorded) {
         let case = case(number);
         let answers = answers(&case);
@@ -133,7 +135,8 @@ fn texts_and_json_lead_back() {
         let Some(tree) = parse(&case.writer) else {
             continue;
         };
-        let (canonical, normalized) = (tree.canonical_text(), tree.normalized_text());
+        let canonical = tree.canonical_text();
+        let normalized = tree.normalized_text();
         assert_eq!(
             parse(&canonical).unwrap().normalized_text(),
             normalized,
@@ -147,7 +150,8 @@ fn texts_and_json_lead_back() {
             case.writer
         );
         if let Some(record) = &case.record {
-            let (mut json, mut bytes) = (String::new(), Vec::new());
+            let mut json = String::new();
+            let mut bytes = Vec::new();
             tree.to_json(record, &mut json).unwrap();
             tree.encode_json(&json, &mut bytes).unwrap();
             assert_eq!(bytes, *record, "{canonical}\n{json}");

@@ -59,7 +59,8 @@ fn json_schemas_differ_as_confluent_says() {
         .unwrap();
     let shared =
         std::env::var_os("MAINSTEM_SHARED").map_or_else(|| root.join("../shared"), PathBuf::from);
-    let (mut count, mut failures) = (0, Vec::new());
+    let mut count = 0;
+    let mut failures = Vec::new();
     for file in shared
         .join("registry-conformance/json-schema")
         .read_dir()

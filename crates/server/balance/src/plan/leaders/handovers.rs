@@ -79,7 +79,8 @@ impl Handovers {
         from: usize,
         gap: i64,
     ) -> Vec<usize> {
-        let (routes, most) = (self.routes(layout, from), counts.of(self.topic, from) - gap);
+        let routes = self.routes(layout, from);
+        let most = counts.of(self.topic, from) - gap;
         let mut takers: Vec<usize> = routes
             .keys()
             .copied()
@@ -115,7 +116,8 @@ impl Handovers {
     }
 
     fn routes(&mut self, layout: &Layout<'_>, from: usize) -> BTreeMap<usize, Route> {
-        let (mut routes, mut queue) = (BTreeMap::new(), VecDeque::from([(from, 1)]));
+        let mut routes = BTreeMap::new();
+        let mut queue = VecDeque::from([(from, 1)]);
         while let Some((previous, length)) = queue.pop_front() {
             for (next, partitions) in self.offers.get_mut(&previous).into_iter().flatten() {
                 while partitions

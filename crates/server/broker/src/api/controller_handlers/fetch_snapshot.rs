@@ -98,10 +98,8 @@ async fn read(
         &quorum.quorum_leader(),
         LeaderEpoch(wanted.current_leader_epoch),
     )?;
-    let (end_offset, epoch) = (
-        Offset(wanted.snapshot_id.end_offset),
-        LeaderEpoch(wanted.snapshot_id.epoch),
-    );
+    let end_offset = Offset(wanted.snapshot_id.end_offset);
+    let epoch = LeaderEpoch(wanted.snapshot_id.epoch);
     let position = u64::try_from(wanted.position).map_err(|_| ErrorCode::POSITION_OUT_OF_RANGE)?;
     match quorum
         .read_snapshot(end_offset, epoch, position, room)

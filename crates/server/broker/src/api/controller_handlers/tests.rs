@@ -63,7 +63,9 @@ fn fetch(wire: &mut Wire, offset: i64, last_epoch: i32, leader_epoch: i32) -> Pa
 /// Every record that is committed, and where the next one will be.
 fn read_log(wire: &mut Wire) -> (Vec<MetadataRecord>, i64) {
     let epoch = fetch(wire, 0, 0, 0).current_leader.leader_epoch;
-    let (mut records, mut offset, mut last_epoch) = (Vec::new(), 0, 0);
+    let mut records = Vec::new();
+    let mut offset = 0;
+    let mut last_epoch = 0;
     loop {
         let part = fetch(wire, offset, last_epoch, epoch);
         assert_eq!(part.error_code, 0);
@@ -272,7 +274,8 @@ async fn who_is_behind_gets_a_snapshot() {
 async fn a_connection_for_another_node_is_refused_and_names_this_one() {
     use transport::{Address, Backoff, Chain, Dialer, Peers, Purpose};
     let server = server(&[]).await;
-    let (own, cluster_id) = (server.node().node_id, server.node().cluster_id.to_string());
+    let own = server.node().node_id;
+    let cluster_id = server.node().cluster_id.to_string();
     let other = base::NodeId(own.0 + 1);
     for at in server.addresses() {
         let connect = async |cluster_id: &str, id| {

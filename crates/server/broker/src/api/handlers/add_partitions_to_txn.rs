@@ -77,7 +77,8 @@ fn begin(
         topics,
     } = transaction;
     let image = context.node().image();
-    let (mut known, mut unknown) = (Partitions::default(), Partitions::default());
+    let mut known = Partitions::default();
+    let mut unknown = Partitions::default();
     for topic in &topics {
         let found = image.topic_named(&topic.name);
         for index in &topic.partitions {

@@ -29,8 +29,8 @@ pub(crate) async fn handle(
         validate_only,
     } = request;
     let answer_here = |resource: &AlterConfigsResource| {
-        let (resource_type, resource_name) =
-            (resource.resource_type, resource.resource_name.clone());
+        let resource_type = resource.resource_type;
+        let resource_name = resource.resource_name.clone();
         let replace = |own: &mut config::Properties| {
             let values = resource
                 .configs

@@ -30,10 +30,8 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let (node, storage) = (
-        context.services().node.clone(),
-        context.services().storage.clone(),
-    );
+    let node = context.services().node.clone();
+    let storage = context.services().storage.clone();
     let alter_all = move || {
         let mut results = Vec::new();
         for directory in &request.dirs {

@@ -41,10 +41,8 @@ async fn alter(
     context: &RequestContext,
     request: &AlterShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, ShareError> {
-    let (services, group_id) = (
-        context.services(),
-        shared::group_id(context, &request.group_id)?,
-    );
+    let services = context.services();
+    let group_id = shared::group_id(context, &request.group_id)?;
     // The view of the group coordinator decides, because it lists the partitions that have state.
     let cluster = services.groups.cluster();
     let topic_id = |name: &Text| {
@@ -52,7 +50,8 @@ async fn alter(
             .topic_named(name)
             .map_or(TopicId::NONE, |topic| topic.id)
     };
-    let (mut offsets, mut results) = (BTreeMap::new(), BTreeMap::new());
+    let mut offsets = BTreeMap::new();
+    let mut results = BTreeMap::new();
     for topic in &request.topics {
         let Some(known) = cluster.topic_named(&topic.topic_name) else {
             continue;
@@ -62,10 +61,8 @@ async fn alter(
             .iter()
             .filter(|asked| (0..known.partition_count).contains(&asked.partition_index))
         {
-            let (id, offset) = (
-                (known.id, partition.partition_index),
-                Offset(partition.start_offset),
-            );
+            let id = (known.id, partition.partition_index);
+            let offset = Offset(partition.start_offset);
             if offset < Offset::NONE {
                 let message =
                     format!("start offset {offset} is invalid; use -1 for share.auto.offset.reset");

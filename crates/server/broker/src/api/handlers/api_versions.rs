@@ -35,10 +35,8 @@ pub(crate) async fn handle(
 ) -> ApiVersionsResponse {
     let version = context.version();
     if version >= 3 {
-        let (name, software_version) = (
-            &request.client_software_name,
-            &request.client_software_version,
-        );
+        let name = &request.client_software_name;
+        let software_version = &request.client_software_version;
         if !is_software_text(name) || !is_software_text(software_version) {
             return ApiVersionsResponse {
                 error_code: ErrorCode::INVALID_REQUEST.0,

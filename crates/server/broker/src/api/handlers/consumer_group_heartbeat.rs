@@ -94,7 +94,8 @@ async fn heartbeat(
         assignor: request.server_assignor,
         owned,
     };
-    let (groups, group_id) = (&context.services().groups, heartbeat.group_id.clone());
+    let groups = &context.services().groups;
+    let group_id = heartbeat.group_id.clone();
     let filter = context.access().describable_topics().map(TopicFilter::new);
     match filter {
         Some(filter) => {

@@ -29,7 +29,8 @@ pub(crate) async fn handle(
 }
 
 async fn create(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let (creator, version) = (&context.services().topic_creator, context.version());
+    let creator = &context.services().topic_creator;
+    let version = context.version();
     match request.validate_only {
         true => {
             creator

@@ -38,10 +38,8 @@ async fn delete(
     context: &RequestContext,
     request: DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, ShareError> {
-    let (group_id, image) = (
-        shared::group_id(context, &request.group_id)?,
-        context.node().image(),
-    );
+    let group_id = shared::group_id(context, &request.group_id)?;
+    let image = context.node().image();
     let ids = request
         .topics
         .iter()

@@ -124,7 +124,8 @@ async fn answer_inquiries(
         // Each inquiry goes through all transactional ids of a shard.
         tokio::task::yield_now().await;
     }
-    let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
+    let resource_type = resource.resource_type;
+    let resource_name = resource.resource_name.clone();
     DescribeConfigsResult {
         resource_type,
         resource_name,
@@ -246,8 +247,8 @@ fn broker_problems(services: &Services) -> Entry {
         lines.extend(backups.status.lock().problems(services.node.now_ms()));
     }
     for log in services.storage.logs() {
-        let (damage, storage::TopicPartition { topic, partition }) =
-            (log.damage(), log.partition());
+        let damage = log.damage();
+        let storage::TopicPartition { topic, partition } = log.partition();
         if let Some(offset) = damage.first_damaged_offset {
             lines.push(format!(
                 "damaged {topic} {partition} {} {offset}",

@@ -57,8 +57,8 @@ pub(crate) async fn handle(
 }
 
 fn describe(token: &DelegationToken, secret: &str) -> DescribedDelegationToken {
-    let ((principal_type, principal_name), requester) =
-        (type_and_name(&token.owner), type_and_name(&token.requester));
+    let (principal_type, principal_name) = type_and_name(&token.owner);
+    let requester = type_and_name(&token.requester);
     let renewers = token.renewers.iter().map(|renewer| {
         let (principal_type, principal_name) = type_and_name(renewer);
         DescribedDelegationTokenRenewer {

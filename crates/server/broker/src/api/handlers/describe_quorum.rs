@@ -25,7 +25,8 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
-    let (controller, version) = (&context.services().controller, context.version());
+    let controller = &context.services().controller;
+    let version = context.version();
     let voter = controller.voter();
     let leader_lost = async {
         match voter {

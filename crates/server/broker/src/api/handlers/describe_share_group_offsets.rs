@@ -58,10 +58,8 @@ async fn describe(
     context: &RequestContext,
     request: RequestGroup,
 ) -> Result<Vec<Topic>, ShareError> {
-    let (services, group_id) = (
-        context.services(),
-        shared::group_id(context, &request.group_id)?,
-    );
+    let services = context.services();
+    let group_id = shared::group_id(context, &request.group_id)?;
     let topics: Vec<(Text, TopicId, Vec<i32>)> = match request.topics {
         Some(topics) => {
             let image = context.node().image();
@@ -112,7 +110,9 @@ async fn describe(
             leader_epoch,
             lag,
         } = result.unwrap_or_default();
-        let (start_offset, leader_epoch, lag) = (start_offset.0, leader_epoch.0, lag.unwrap_or(-1));
+        let start_offset = start_offset.0;
+        let leader_epoch = leader_epoch.0;
+        let lag = lag.unwrap_or(-1);
         Partition {
             partition_index,
             start_offset,

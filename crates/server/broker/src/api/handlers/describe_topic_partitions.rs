@@ -52,7 +52,8 @@ pub(crate) async fn handle(
     let (first_topic, first_partition) = request.cursor.map_or((Text::default(), 0), |cursor| {
         (cursor.topic_name, cursor.partition_index)
     });
-    let (access, permission) = (context.access(), permission!(Describe on Topic));
+    let access = context.access();
+    let permission = permission!(Describe on Topic);
     let mut refused = Vec::new();
     names.retain(|name| {
         access

@@ -22,7 +22,8 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
-    let (mut response, mut seen) = (DescribeTransactionsResponse::default(), BTreeSet::new());
+    let mut response = DescribeTransactionsResponse::default();
+    let mut seen = BTreeSet::new();
     for id in request.transactional_ids {
         // A short request must not make many copies of a large transaction.
         if !seen.insert(id.clone()) {

@@ -170,7 +170,8 @@ fn topic_access(
         .access_control
         .as_ref()
         .filter(|_| limits.follower.is_none())?;
-    let (access, read) = (context.access(), permission!(Read on Topic));
+    let access = context.access();
+    let read = permission!(Read on Topic);
     let mut topics = BTreeMap::new();
     for (PartitionKey { topic, .. }, _) in &admitted.wanted {
         if !topics.contains_key(topic) {
@@ -405,7 +406,8 @@ fn name_leader(
     if let Some(endpoint) = leader.endpoint
         && endpoints.iter().all(|told| told.node_id != leader.id)
     {
-        let (node_id, rack) = (leader.id, leader.rack);
+        let node_id = leader.id;
+        let rack = leader.rack;
         endpoints.push(NodeEndpoint {
             node_id,
             host: endpoint.host,

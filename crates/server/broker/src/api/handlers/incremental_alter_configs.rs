@@ -40,8 +40,8 @@ pub(crate) async fn handle(
             .map(|resource| (resource.resource_type, resource.resource_name.clone())),
     );
     let answer_here = |resource: &AlterConfigsResource| {
-        let (resource_type, resource_name) =
-            (resource.resource_type, resource.resource_name.clone());
+        let resource_type = resource.resource_type;
+        let resource_name = resource.resource_name.clone();
         let outcome = if resource_type == ConfigResourceType::BrokerLogger.to_wire() {
             alter_log_levels(context, resource, &repeated, validate_only)
         } else {

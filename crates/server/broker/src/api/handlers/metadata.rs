@@ -129,10 +129,8 @@ fn take_hidden(
     access: &Access<'_>,
     named: &mut Vec<MetadataRequestTopic>,
 ) -> Vec<MetadataResponseTopic> {
-    let (describe, has_ids) = (
-        permission!(Describe on Topic),
-        access.context.version() >= TOPIC_IDS_FROM_VERSION,
-    );
+    let describe = permission!(Describe on Topic);
+    let has_ids = access.context.version() >= TOPIC_IDS_FROM_VERSION;
     let mut refused = Vec::new();
     named.retain(|topic| {
         let id = TopicId(topic.topic_id);
@@ -173,7 +171,8 @@ fn missing_names(context: &RequestContext, named: &[MetadataRequestTopic]) -> Ve
 
 /// Creates what is missing. Answers for the topics that are not there now.
 async fn create(context: &RequestContext, missing: &[Text]) -> Vec<MetadataResponseTopic> {
-    let (mut allowed, mut failed) = (Vec::new(), Vec::new());
+    let mut allowed = Vec::new();
+    let mut failed = Vec::new();
     {
         let access = context.access();
         for name in missing {

@@ -55,7 +55,8 @@ pub(crate) fn begin(
         producer: None,
         topics,
     };
-    let (version, groups) = (context.version(), &context.services().groups);
+    let version = context.version();
+    let groups = &context.services().groups;
     if version < MEMBER_EPOCH_FROM_VERSION {
         answer_later(
             version,

@@ -78,7 +78,8 @@ async fn ask(
     context: &RequestContext,
     fetch: FetchOffsets,
 ) -> Result<Vec<FetchedTopic>, group::Failure> {
-    let (node, group_id) = (context.node(), fetch.group_id.clone());
+    let node = context.node();
+    let group_id = fetch.group_id.clone();
     let is_coordinator = || {
         coordinator_of(node, &node.image(), OFFSETS_TOPIC, group_id.as_str()) == Some(node.node_id)
     };
@@ -95,7 +96,8 @@ async fn read(
     context: &RequestContext,
     fetch: FetchOffsets,
 ) -> Result<Vec<FetchedTopic>, group::Failure> {
-    let (services, group_id) = (context.services(), fetch.group_id.clone());
+    let services = context.services();
+    let group_id = fetch.group_id.clone();
     let partition = services.groups.partition_of(&group_id)?;
     Box::pin(services.groups.rewind_offsets(&group_id)).await?;
     let found = services.groups.execute(&group_id, fetch).await?;

@@ -263,7 +263,8 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
         facts,
     }) = accepted.next()
     {
-        let (mut places, mut appends) = (vec![(slot, facts)], vec![append]);
+        let mut places = vec![(slot, facts)];
+        let mut appends = vec![append];
         while let Some(next) = accepted.next_if(|next| Arc::ptr_eq(&next.target, &target)) {
             places.push((next.slot, next.facts));
             appends.push(next.append);
@@ -304,7 +305,8 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
                     answer.base_offset = info.first_offset.0;
                     answer.log_append_time_ms = info.log_append_time_ms;
                     answer.log_start_offset = info.log_start_offset.0;
-                    let (end, is_durable) = (info.last_offset.next(), info.durable);
+                    let end = info.last_offset.next();
+                    let is_durable = info.durable;
                     waiting.push(PendingAppend {
                         slot,
                         target: target.clone(),
@@ -663,7 +665,8 @@ fn name_leaders(context: &RequestContext, response: &mut ProduceResponse) {
         ..
     } = response;
     let partitions = responses.iter_mut().flat_map(|topic| {
-        let (name, id) = (&topic.name, TopicId(topic.topic_id));
+        let name = &topic.name;
+        let id = TopicId(topic.topic_id);
         topic
             .partition_responses
             .iter_mut()
@@ -689,7 +692,8 @@ fn name_leaders(context: &RequestContext, response: &mut ProduceResponse) {
         if let Some(endpoint) = leader.endpoint
             && node_endpoints.iter().all(|told| told.node_id != leader.id)
         {
-            let (node_id, rack) = (leader.id, leader.rack);
+            let node_id = leader.id;
+            let rack = leader.rack;
             node_endpoints.push(NodeEndpoint {
                 node_id,
                 host: endpoint.host,

@@ -86,7 +86,8 @@ async fn acknowledge(
                 .iter()
                 .all(|told| told.node_id != leader_id)
         {
-            let (host, port) = (endpoint.host, endpoint.port.into());
+            let host = endpoint.host;
+            let port = endpoint.port.into();
             response.node_endpoints.push(NodeEndpoint {
                 node_id: leader_id,
                 host,

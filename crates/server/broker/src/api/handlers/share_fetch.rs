@@ -66,14 +66,14 @@ async fn fetch(
         request.group_id.as_ref(),
         request.member_id.as_ref(),
     )?;
-    let (limits, epoch) = (limits(context, &request)?, request.share_session_epoch);
-    let (mut named, mut acknowledgements) = (Vec::new(), Vec::new());
+    let limits = limits(context, &request)?;
+    let epoch = request.share_session_epoch;
+    let mut named = Vec::new();
+    let mut acknowledgements = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
-            let (id, batches) = (
-                (TopicId(topic.topic_id), partition.partition_index),
-                &partition.acknowledgement_batches,
-            );
+            let id = (TopicId(topic.topic_id), partition.partition_index);
+            let batches = &partition.acknowledgement_batches;
             named.push(id);
             if !batches.is_empty() {
                 let batches = batches.iter().map(|batch| {
@@ -233,7 +233,8 @@ fn respond(
                 .iter()
                 .all(|told| told.node_id != leader_id)
         {
-            let (host, port) = (endpoint.host, endpoint.port.into());
+            let host = endpoint.host;
+            let port = endpoint.port.into();
             response.node_endpoints.push(NodeEndpoint {
                 node_id: leader_id,
                 host,

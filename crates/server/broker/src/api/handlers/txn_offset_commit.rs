@@ -103,7 +103,8 @@ async fn admit_and_commit(
     entrant: &Entrant,
     commit: Commit,
 ) -> Result<Vec<TopicResult>, ErrorCode> {
-    let (services, group_id) = (context.services(), commit.group_id.clone());
+    let services = context.services();
+    let group_id = commit.group_id.clone();
     if group_id.as_str().is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
     }
@@ -167,7 +168,8 @@ fn resolve(
     } else {
         image.topic_named(&name)
     };
-    let (mut partitions, mut known) = (Vec::with_capacity(requested.len()), Vec::new());
+    let mut partitions = Vec::with_capacity(requested.len());
+    let mut known = Vec::new();
     for wanted in requested {
         let partition_index = wanted.partition_index;
         let code = match topic {

@@ -31,7 +31,8 @@ pub(crate) async fn handle(
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     let writer = &context.services().transactions.markers;
-    let (mut markers, mut pending) = (Vec::new(), Vec::new());
+    let mut markers = Vec::new();
+    let mut pending = Vec::new();
     for wanted in request.markers {
         let marker = Marker {
             producer: producer(wanted.producer_id, wanted.producer_epoch),

@@ -78,7 +78,8 @@ impl Rule for OffsetFetchRequest {
                 .err()?;
             Some(refused!(OffsetFetchResponseGroup, code, group_id: group.group_id.clone()))
         });
-        let (describe, ids_from) = (permission!(Describe on Topic), FETCH_BY_ID_FROM_VERSION);
+        let describe = permission!(Describe on Topic);
+        let ids_from = FETCH_BY_ID_FROM_VERSION;
         let refuse = |topic: &offset_fetch::request::OffsetFetchRequestTopics| {
             let code =
                 require_topic(access, describe, ids_from, (&topic.name, topic.topic_id)).err()?;

@@ -18,10 +18,8 @@ fn require_login(access: &Access<'_>) -> Result<(), ErrorCode> {
 
 /// A delegation token lacks the groups of the login, so it would escape an ACL that denies one of them.
 fn is_in_denied_group(access: &Access<'_>) -> bool {
-    let (groups, image) = (
-        &access.context.requester().principal.identity.groups,
-        access.context.node().image(),
-    );
+    let groups = &access.context.requester().principal.identity.groups;
+    let image = access.context.node().image();
     let deny = security::acl::Permission::Deny.to_wire();
     !groups.is_empty()
         && image

@@ -39,9 +39,12 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
     mut request: R,
     handle: impl AsyncFnOnce(R) -> R::Response,
 ) -> R::Response {
-    let (quotas, client) = (&context.node().quotas, client(context));
+    let quotas = &context.node().quotas;
+    let client = client(context);
     let is_refusable = context.version() >= R::REFUSABLE_FROM_VERSION;
-    let (mut charged, mut refused, mut wait) = (Vec::new(), Vec::new(), Duration::ZERO);
+    let mut charged = Vec::new();
+    let mut refused = Vec::new();
+    let mut wait = Duration::ZERO;
     if quotas.is_set(QuotaType::Mutation) {
         request.retain(context.node(), &mut |name, partitions| {
             let cost = partitions as f64;

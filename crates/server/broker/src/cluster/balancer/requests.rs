@@ -89,7 +89,8 @@ impl Requests {
     }
 
     async fn set_throttles(&self, wanted: &Lists, rate: Option<u64>) -> Result<(), Error> {
-        let (image, rate) = (self.node.image(), rate.map(|rate| rate.to_string()));
+        let image = self.node.image();
+        let rate = rate.map(|rate| rate.to_string());
         let differs = |broker: &ConfigResource| {
             RATES
                 .iter()

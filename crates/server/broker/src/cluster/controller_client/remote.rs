@@ -73,7 +73,8 @@ pub(crate) struct RemoteController {
 
 impl RemoteController {
     pub(crate) fn new(node: &NodeContext) -> Self {
-        let (config, network) = (&node.config, node.host.network.clone());
+        let config = &node.config;
+        let network = node.host.network.clone();
         let client_id = format!("broker-{}", config.node.node_id);
         let timeout = config.node.request_timeout_ms;
         let connections = Config {

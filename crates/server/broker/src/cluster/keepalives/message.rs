@@ -25,10 +25,8 @@ pub(crate) fn encode(keepalive: &Keepalive) -> Bytes {
 pub(crate) fn decode(bytes: Bytes) -> Option<Keepalive> {
     let mut reader = Reader::new(bytes);
     reader.read_i16().ok().filter(|key| *key == KEEPALIVE)?;
-    let (node, broker_epoch) = (
-        NodeId(reader.read_i32().ok()?),
-        BrokerEpoch(reader.read_i64().ok()?),
-    );
+    let node = NodeId(reader.read_i32().ok()?);
+    let broker_epoch = BrokerEpoch(reader.read_i64().ok()?);
     let timeout = Duration::from_millis(reader.read_i32().ok()?.try_into().ok()?);
     let mut suspects = BTreeSet::new();
     for _ in 0..reader.read_i32().ok()? {

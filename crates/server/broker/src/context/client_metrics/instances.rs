@@ -194,14 +194,12 @@ impl Report {
     ) -> Result<(Self, u64), otlp::Malformed> {
         // A scrape repeats the client's labels for each series.
         let client_bytes = client.iter().map(String::len).sum::<usize>();
-        let (mut report, mut dropped) = (
-            Self {
-                client,
-                series: Vec::new(),
-                bytes: client_bytes,
-            },
-            0,
-        );
+        let mut report = Self {
+            client,
+            series: Vec::new(),
+            bytes: client_bytes,
+        };
+        let mut dropped = 0;
         let skipped = otlp::read(data, &mut |point| {
             if !demand.includes(point.name) {
                 return;
@@ -281,15 +279,11 @@ mod tests {
 
     #[test]
     fn a_client_may_send_once_in_an_interval_and_once_at_its_end() {
-        let (mut instances, id, at) = (
-            Instances::default(),
-            Uuid::from_bytes([1; 16]),
-            Duration::from_secs,
-        );
-        let (early, unknown) = (
-            Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED),
-            ErrorCode::UNKNOWN_SUBSCRIPTION_ID,
-        );
+        let mut instances = Instances::default();
+        let id = Uuid::from_bytes([1; 16]);
+        let at = Duration::from_secs;
+        let early = Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+        let unknown = ErrorCode::UNKNOWN_SUBSCRIPTION_ID;
         assert_eq!(
             [0, 1].map(|now| instances.get(id, &demand(10), at(now))),
             [Ok(()), early]
@@ -311,12 +305,12 @@ mod tests {
 
     #[test]
     fn instances_and_their_values_take_bounded_memory() {
-        let (mut instances, demand, mut stored) = (Instances::default(), demand(10), 0);
+        let mut instances = Instances::default();
+        let demand = demand(10);
+        let mut stored = 0;
         for number in 0..20_000_u32 {
-            let (id, now) = (
-                Uuid::from_bytes(u128::from(number).to_be_bytes()),
-                Duration::from_millis(number.into()),
-            );
+            let id = Uuid::from_bytes(u128::from(number).to_be_bytes());
+            let now = Duration::from_millis(number.into());
             instances.get(id, &demand, now).unwrap();
             let report = Report {
                 client: Default::default(),

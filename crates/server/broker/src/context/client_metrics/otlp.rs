@@ -33,7 +33,8 @@ enum Value<'a> {
 pub(super) fn read(data: &[u8], on_point: &mut dyn FnMut(Point<'_>)) -> Result<u64, Malformed> {
     let mut skipped = 0;
     for resource_metrics in messages(data, 1) {
-        let (resource_metrics, mut attributes) = (resource_metrics?, Vec::new());
+        let resource_metrics = resource_metrics?;
+        let mut attributes = Vec::new();
         for resource in messages(resource_metrics, 1) {
             read_attributes(resource?, 1, &mut attributes)?;
         }
@@ -52,7 +53,8 @@ fn read_metric<'a>(
     attributes: &mut Vec<(&'a str, String)>,
     on_point: &mut dyn FnMut(Point<'_>),
 ) -> Result<bool, Malformed> {
-    let (mut name, mut data) = ("", None);
+    let mut name = "";
+    let mut data = None;
     for field in fields(metric) {
         match field? {
             (1, Value::Bytes(bytes)) => name = text(bytes)?,
@@ -66,9 +68,11 @@ fn read_metric<'a>(
             |field| matches!(field, Ok((found, Value::Varint(value))) if (found, value) == (number, wanted)),
         )
     };
-    let (is_counter, inherited) = (has(2, CUMULATIVE) && has(3, 1), attributes.len());
+    let is_counter = has(2, CUMULATIVE) && has(3, 1);
+    let inherited = attributes.len();
     for point in messages(data, 1) {
-        let (point, mut value) = (point?, None);
+        let point = point?;
+        let mut value = None;
         for field in fields(point) {
             match field? {
                 (4, Value::Fixed64(bytes)) => value = Some(f64::from_le_bytes(bytes)),

@@ -185,7 +185,8 @@ impl ClientMemory {
     }
 
     fn is_time_to_look(&self, now: u64) -> bool {
-        let (used, before) = (self.used(), self.used_when_looked.load(Relaxed));
+        let used = self.used();
+        let before = self.used_when_looked.load(Relaxed);
         let is_time = now.saturating_sub(self.looked.load(Relaxed)) >= LOOK_INTERVAL_MS
             || used > before + self.limit / 16;
         if is_time {
@@ -385,7 +386,8 @@ mod tests {
     #[test]
     fn records_and_long_requests_leave_room_for_the_rest() {
         let memory = ClientMemory::new(8 * UNIT as u64);
-        let (long, short) = (memory.holding(), memory.holding());
+        let long = memory.holding();
+        let short = memory.holding();
         assert!(
             memory.has_room_for_records(4 * UNIT) && !memory.has_room_for_records(4 * UNIT + 1)
         );

@@ -47,7 +47,8 @@ struct ListenerLimits {
 impl Limits {
     /// For these listeners, by name.
     pub(crate) fn of(config: &ServerConfig, listeners: &[impl AsRef<str>]) -> Self {
-        let (network, quota) = (&config.network, &config.quota);
+        let network = &config.network;
+        let quota = &config.quota;
         let of_listener = |name: &str| ListenerLimits {
             total: count(own(config, name, "max.connections").unwrap_or(network.max_connections)),
             rate: own(config, name, "max.connection.creation.rate")

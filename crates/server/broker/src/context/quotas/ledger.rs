@@ -220,7 +220,9 @@ mod tests {
 
     #[test]
     fn a_client_that_waits_as_told_gets_its_quota() {
-        let (mut ledger, mut ms, mut sent) = (Ledger::default(), 0, 0.0);
+        let mut ledger = Ledger::default();
+        let mut ms = 0;
+        let mut sent = 0.0;
         while ms < 600_000 {
             sent += 30.0;
             ms +=

@@ -202,8 +202,12 @@ mod tests {
 
     #[test]
     fn each_entity_wins_over_all_less_specific_ones() {
-        let (pair, user, id) = ((Some("u"), Some("c")), (Some("u"), None), (None, Some("c")));
-        let (mut rules, client, mut limit) = (Rules::default(), Client { user: "u", id: "c" }, 0.0);
+        let pair = (Some("u"), Some("c"));
+        let user = (Some("u"), None);
+        let id = (None, Some("c"));
+        let mut rules = Rules::default();
+        let client = Client { user: "u", id: "c" };
+        let mut limit = 0.0;
         rules.insert(&entity(&[("user", "other")]), "producer_byte_rate", 100.0);
         assert_eq!(rules.of_client(QuotaType::Produce, client), None);
         for (user_part, id_part, sharing) in [

@@ -116,7 +116,8 @@ impl KeySource {
             Some((began, _)) => sleep_until(*began + MIN_INTERVAL).await,
             None => {}
         }
-        let (began, earlier) = (Instant::now(), last.take().and_then(|(_, failure)| failure));
+        let began = Instant::now();
+        let earlier = last.take().and_then(|(_, failure)| failure);
         // The caller may be dropped during the fetch.
         *last = Some((began, Some(String::new())));
         let keys = parse(&self.endpoint, self.endpoint.get().await);

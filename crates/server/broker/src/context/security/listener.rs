@@ -188,19 +188,15 @@ impl SecureListener {
 
     /// Returns what would replace the present settings. `None` if nothing has changed.
     fn prepare(&self, settings: &ServerConfig) -> Result<Option<Loaded>, String> {
-        let (old, inputs) = (
-            self.current.load_full(),
-            Inputs::read(&self.name, self.protocol, settings)?,
-        );
+        let old = self.current.load_full();
+        let inputs = Inputs::read(&self.name, self.protocol, settings)?;
         if inputs == old.inputs {
             return Ok(None);
         }
         let target = self.outbound.as_ref().map(|(target, _)| *target);
-        let (mut tls, mut mechanisms, mut own_sasl) = (
-            old.tls.clone(),
-            old.mechanisms.clone(),
-            old.own_sasl.clone(),
-        );
+        let mut tls = old.tls.clone();
+        let mut mechanisms = old.mechanisms.clone();
+        let mut own_sasl = old.own_sasl.clone();
         if let Some((ssl, _)) = inputs.ssl.as_ref().filter(|_| inputs.ssl != old.inputs.ssl) {
             let new = ListenerTls::load(ssl, self.is_served, target.is_some())?;
             match &old.tls {

@@ -38,7 +38,8 @@ impl LoginModules {
             .into_iter()
             .filter(|known| in_use.iter().any(|name| *name == known.name()))
         {
-            let (key, class) = (key(listener, mechanism), class(mechanism));
+            let key = key(listener, mechanism);
+            let class = class(mechanism);
             let module = match settings
                 .properties
                 .get(&key)

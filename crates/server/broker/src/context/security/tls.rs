@@ -150,7 +150,8 @@ impl ListenerTls {
     }
 
     fn invalidity(&self) -> Option<String> {
-        let (certificate, now) = (self.certificate.as_ref()?, unix_ms() / 1000);
+        let certificate = self.certificate.as_ref()?;
+        let now = unix_ms() / 1000;
         let problem = match now {
             now if now < certificate.not_before => "is not valid yet",
             now if now > certificate.not_after => "has expired",

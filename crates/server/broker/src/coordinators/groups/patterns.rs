@@ -44,7 +44,8 @@ impl PatternSearcher {
         if !self.running.lock().insert(key.clone()) {
             return;
         }
-        let (searcher, shard) = (self.clone(), shard.clone());
+        let searcher = self.clone();
+        let shard = shard.clone();
         tasks::spawn(async move {
             let finished = searcher.run(&shard, search).await;
             searcher.running.lock().remove(&key);

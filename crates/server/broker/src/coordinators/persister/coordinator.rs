@@ -43,7 +43,8 @@ impl ShareCoordinator {
             compression: compression.expect("the setting allows only codecs that there are"),
             commit_timeout: config.share_coordinator_write_timeout_ms,
         };
-        let (shard_config, context) = (StateConfig::from(config), node.clone());
+        let shard_config = StateConfig::from(config);
+        let context = node.clone();
         let runtime = CoordinatorRuntime::new(
             options,
             node.host.threads.clone(),

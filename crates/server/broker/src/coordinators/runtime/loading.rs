@@ -21,11 +21,13 @@ pub(super) fn load<C: Coordinator>(
     max_bytes: usize,
     is_closed: impl Fn() -> bool,
 ) -> Result<Option<Driver<C>>, storage::Error> {
-    let (log, begun) = (&*partition.log, Instant::now());
+    let log = &*partition.log;
+    let begun = Instant::now();
     let must_be_whole = || {
         partition.expects_successor() && !planted::StorageBug::IncompleteStateServed.is_planted()
     };
-    let (mut from, end) = (log.log_start_offset(), log.log_end_offset());
+    let mut from = log.log_start_offset();
+    let end = log.log_end_offset();
     let mut records = 0;
     while from < end && !is_closed() {
         let read = match log.read(Read {
@@ -56,7 +58,8 @@ pub(super) fn load<C: Coordinator>(
         for batch in Batches::new(bytes) {
             let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
             records += replay(&log.partition().topic, &mut driver, &batch).unwrap_or_else(|error| {
-                let (partition, offset) = (log.partition(), batch.base_offset);
+                let partition = log.partition();
+                let offset = batch.base_offset;
                 tracing::warn!(%partition, %offset, %error, "a batch of {name} state was passed over");
                 0
             });

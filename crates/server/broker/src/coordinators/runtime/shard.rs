@@ -213,10 +213,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
         } = self.options;
         let mut failures = 0_u32;
         while !self.is_closed() {
-            let (shard, driver) = (
-                self.clone(),
-                Driver::new(new_state_machine(), commit_timeout),
-            );
+            let shard = self.clone();
+            let driver = Driver::new(new_state_machine(), commit_timeout);
             let loaded = tasks::blocking(&threads, move || {
                 loading::load(name, &shard.partition, driver, load_buffer_bytes, || {
                     shard.is_closed()
@@ -236,7 +234,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
             };
             failures = failures.saturating_add(1);
             let pause = RELOAD.wait(failures, rand::random());
-            let (partition, retry_in_ms) = (self.partition.index, pause.as_millis());
+            let partition = self.partition.index;
+            let retry_in_ms = pause.as_millis();
             tracing::error!(partition, %error, retry_in_ms, "{name} state cannot be loaded");
             {
                 // Notifications must not pile up. The next state machine begins with the cluster as it is then.
@@ -251,7 +250,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
 
     /// Stays unloaded until another replica leads, or none is left that could.
     async fn wait_for_successor(&self) {
-        let (name, log) = (self.options.name, &self.partition.log);
+        let name = self.options.name;
+        let log = &self.partition.log;
         tracing::warn!(partition = %log.partition(), "{name} state is incomplete here, and waits for another replica to lead");
         loop {
             let _ = tokio::time::timeout(RELOAD.initial, self.waiter.changed()).await;

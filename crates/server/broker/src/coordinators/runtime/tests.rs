@@ -190,7 +190,8 @@ async fn a_load_that_fails_is_repeated_with_a_new_state_machine() {
     }
     writer.resign(0);
 
-    let (attempts, log) = (AtomicI32::new(0), partition.clone());
+    let attempts = AtomicI32::new(0);
+    let log = partition.clone();
     let fails_twice = move || Counter {
         count: 0,
         truncates: (attempts.fetch_add(1, Ordering::Relaxed) < 2).then(|| log.clone()),

@@ -64,8 +64,10 @@ impl DeadLetterWriter {
         loaded: Arc<LoadedPartition>,
         mut receiver: UnboundedReceiver<DeadLetters>,
     ) {
-        let (group, partition) = (&loaded.key.group_id, loaded.partition.log.partition());
-        let (mut queue, mut backoff) = (VecDeque::new(), FIRST_BACKOFF);
+        let group = &loaded.key.group_id;
+        let partition = loaded.partition.log.partition();
+        let mut queue = VecDeque::new();
+        let mut backoff = FIRST_BACKOFF;
         // After a refusal, the records that were waiting then are written one by one.
         let mut singles = 0;
         while !loaded.is_closed() && loaded.partition.leads() {
@@ -107,7 +109,8 @@ impl DeadLetterWriter {
                     } else {
                         offsets.end - offsets.start
                     };
-                    let (first, last) = (offsets.start, offsets.start.plus(count - 1));
+                    let first = offsets.start;
+                    let last = offsets.start.plus(count - 1);
                     tracing::error!(%group, %partition, %first, %last, %error, "records are archived without dead letters");
                     shared
                         .counters

@@ -202,7 +202,8 @@ impl Fetch<'_> {
     }
 
     async fn acquire(&mut self, loaded: &LoadedPartition) -> Result<Option<Fetched>, ShareError> {
-        let (mut acquisition, mut records) = (self.acquisition(), RecordBytes::new());
+        let mut acquisition = self.acquisition();
+        let mut records = RecordBytes::new();
         let mut piece_bytes = FIRST_PIECE_BYTES;
         while let Some(read) = self.next_read(loaded, &acquisition, piece_bytes) {
             let taken = self.bytes + records.len();

@@ -194,17 +194,17 @@ impl LoadedPartition {
         let limits = shared.limits(&self.key);
         let mut state = self.state.lock();
         let locks = state.locks.as_mut()?;
-        let (revision, wake_at) = (locks.revision(), locks.wake_at());
+        let revision = locks.revision();
+        let wake_at = locks.wake_at();
         let result = change(locks, &limits);
-        let (has_changed, has_timer, counts) = (
-            locks.revision() != revision,
-            locks.wake_at() != wake_at,
-            locks.take_counts(),
-        );
+        let has_changed = locks.revision() != revision;
+        let has_timer = locks.wake_at() != wake_at;
+        let counts = locks.take_counts();
         drop(state);
         shared.counters.add(&counts);
         if counts.skipped > 0 {
-            let (group, partition) = (&self.key.group_id, self.partition.log.partition());
+            let group = &self.key.group_id;
+            let partition = self.partition.log.partition();
             tracing::warn!(%group, %partition, offsets = counts.skipped, "records were deleted before a share group completed them");
         }
         if has_changed {

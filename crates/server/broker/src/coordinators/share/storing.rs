@@ -90,7 +90,8 @@ struct Stored {
 
 impl Task<'_> {
     async fn serve(&mut self) -> Result<(), ShareError> {
-        let (loaded, mut is_failing) = (self.loaded, false);
+        let loaded = self.loaded;
+        let mut is_failing = false;
         while !loaded.is_closed() && loaded.partition.leads() {
             if Instant::now() >= self.review_at {
                 if loaded.close_if_unused() {
@@ -99,7 +100,8 @@ impl Task<'_> {
                 self.review_at = Instant::now() + REVIEW_INTERVAL;
                 loaded.request_verification();
             }
-            let (key, partition) = (&loaded.key, loaded.partition.log.partition());
+            let key = &loaded.key;
+            let partition = loaded.partition.log.partition();
             match self.step().await {
                 Ok(()) => is_failing = false,
                 Err(error)
@@ -192,7 +194,8 @@ impl Task<'_> {
             &state.batches,
             &self.shared.limits(&loaded.key),
         );
-        let (start_offset, complete_count) = (state.start_offset, locks.complete_count());
+        let start_offset = state.start_offset;
+        let complete_count = locks.complete_count();
         self.stored = Some(Stored {
             state_epoch: state.state_epoch,
             start_offset,
@@ -207,7 +210,8 @@ impl Task<'_> {
 
     /// Applies `share.auto.offset.reset`.
     async fn reset_offset(&self) -> Result<Offset, ShareError> {
-        let (node, log) = (&self.shared.node, self.loaded.partition.log.clone());
+        let node = &self.shared.node;
+        let log = self.loaded.partition.log.clone();
         let latest = log.high_watermark();
         let age = match node
             .group_settings(self.loaded.key.group_id.as_str())

@@ -165,7 +165,8 @@ impl TransactionCoordinator {
 
 impl Doubt {
     async fn resolve(self, coordinator: Weak<TransactionCoordinator>) {
-        let (mut backoff, producer_id) = (FIRST_BACKOFF, self.producer.producer_id);
+        let mut backoff = FIRST_BACKOFF;
+        let producer_id = self.producer.producer_id;
         while self.partition.leads() {
             let Some(coordinator) = coordinator.upgrade() else {
                 return;
@@ -193,7 +194,8 @@ impl Doubt {
             current_transaction_start,
             ..
         } = self.producer;
-        let (log, partition) = (&self.partition.log, self.partition.log.partition());
+        let log = &self.partition.log;
+        let partition = self.partition.log.partition();
         let inquiry = Inquiry {
             producer: Producer {
                 id: producer_id,

@@ -67,7 +67,8 @@ impl TransactionCoordinator {
         broker: Option<NodeId>,
         keys: Vec<Text>,
     ) -> Result<Vec<Text>, Error> {
-        let (broker, count) = (broker.ok_or(Error::Unavailable)?, keys.len());
+        let broker = broker.ok_or(Error::Unavailable)?;
+        let count = keys.len();
         let mut values = Vec::new();
         if broker == self.node.node_id {
             for key in keys {
@@ -125,7 +126,9 @@ fn key(shard: i32, leader_epoch: LeaderEpoch, inquiry: &Inquiry) -> Text {
         timestamp_ms,
         may_lack_marker,
     } = inquiry;
-    let (leader_epoch, id, epoch) = (leader_epoch.0, producer.id.0, producer.epoch.0);
+    let leader_epoch = leader_epoch.0;
+    let id = producer.id.0;
+    let epoch = producer.epoch.0;
     format!(
         "{INQUIRY}{shard} {leader_epoch} {id} {epoch} {topic} {partition} {timestamp_ms} {may_lack_marker}"
     )
@@ -134,8 +137,10 @@ fn key(shard: i32, leader_epoch: LeaderEpoch, inquiry: &Inquiry) -> Text {
 
 fn parse(key: &str) -> Option<(i32, LeaderEpoch, Inquiry)> {
     let mut words = key.strip_prefix(INQUIRY)?.split(' ');
-    let (shard, leader_epoch) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-    let (id, epoch) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let shard = words.next()?.parse().ok()?;
+    let leader_epoch = words.next()?.parse().ok()?;
+    let id = words.next()?.parse().ok()?;
+    let epoch = words.next()?.parse().ok()?;
     let inquiry = Inquiry {
         producer: Producer {
             id: ProducerId(id),

@@ -249,7 +249,8 @@ mod tests {
     /// Cleans a log again and again. Each round ends at once in the given way.
     #[track_caller]
     fn check_pauses(rounds: &[(Outcome, Option<u64>)]) {
-        let (mut schedule, mut now) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let mut now = Instant::now();
         for (outcome, expected) in rounds {
             assert!(schedule.may_begin(&name("a"), now));
             schedule.begin(&name("a"));
@@ -284,7 +285,8 @@ mod tests {
 
     #[test]
     fn settings_without_measure_do_no_harm() {
-        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let now = Instant::now();
         for backoff in [
             Duration::ZERO,
             Duration::MAX,
@@ -297,7 +299,8 @@ mod tests {
 
     #[test]
     fn an_uncleanable_log_is_counted_apart() {
-        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let now = Instant::now();
         schedule.observe(vec![dirty("a", 0.9, true), dirty("b", 0.4, false)], now);
         assert_eq!(
             (schedule.max_dirty_ratio(), schedule.max_overdue().as_secs()),
@@ -323,7 +326,8 @@ mod tests {
 
     #[test]
     fn a_log_that_waits_for_long_is_a_problem() {
-        let (mut schedule, start) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let start = Instant::now();
         let minutes = |count: u64| Duration::from_secs(60 * count);
         let due = || {
             vec![

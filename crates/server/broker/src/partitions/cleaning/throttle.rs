@@ -36,7 +36,8 @@ mod tests {
 
     /// Waits as long as it is told to before each of `count` batches. Returns how long all of them took.
     fn time_for(count: usize, bytes: usize, bytes_per_second: f64) -> Duration {
-        let (mut throttle, start) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let start = Instant::now();
         let mut now = start;
         for _ in 0..count {
             now += throttle.pause(now, bytes, bytes_per_second);
@@ -70,7 +71,8 @@ mod tests {
 
     #[test]
     fn idle_time_is_not_saved_up() {
-        let (mut throttle, start) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let start = Instant::now();
         assert_eq!(throttle.pause(start, 1000, 1000.0), Duration::from_secs(1));
         let later = start + Duration::from_secs(100);
         assert_eq!(throttle.pause(later, 1000, 1000.0), Duration::from_secs(1));

@@ -267,7 +267,9 @@ impl Running {
         }
         let (leader, number, lane) = id;
         let fetcher = self.loops.entry(id).or_insert_with(|| {
-            let (common, partitions, notify) = (common.clone(), Mutex::default(), Notify::new());
+            let common = common.clone();
+            let partitions = Mutex::default();
+            let notify = Notify::new();
             let fetcher = Arc::new(Fetcher {
                 leader,
                 number,

@@ -27,12 +27,15 @@ impl LeaderTasks {
             config.node.broker_session_timeout_ms.max(2 * pause),
             lag_time_max,
         );
-        let (mut checked, mut lag_checked) = (Instant::now(), Instant::now());
+        let mut checked = Instant::now();
+        let mut lag_checked = Instant::now();
         let mut controller_epoch = self.node.image().epoch();
         loop {
             let next = (checked + isolation.check_interval()).min(lag_checked + lag_interval);
             tokio::time::sleep_until(next.into()).await;
-            let (topics, image, now) = (self.topics.load_full(), self.node.image(), Instant::now());
+            let topics = self.topics.load_full();
+            let image = self.node.image();
+            let now = Instant::now();
             let has_same_controller =
                 std::mem::replace(&mut controller_epoch, image.epoch()) == image.epoch();
             isolation.observe(&Contacts {

@@ -46,7 +46,8 @@ impl LeaderTasks {
     }
 
     pub(super) async fn assign_directories(&self, directories: Vec<DirectoryData>) {
-        let (broker_id, broker_epoch) = (self.node.node_id.0, self.node.broker_epoch().0);
+        let broker_id = self.node.node_id.0;
+        let broker_epoch = self.node.broker_epoch().0;
         let request = AssignReplicasToDirsRequest {
             broker_id,
             broker_epoch,
@@ -119,7 +120,9 @@ fn lacks_records(log: &Log) -> bool {
     let Ok(Some(gap)) = log.first_gap() else {
         return false;
     };
-    let (partition, from, to) = (log.partition(), gap.from, gap.to);
+    let partition = log.partition();
+    let from = gap.from;
+    let to = gap.to;
     tracing::warn!(%partition, %from, %to, "this leader lacks records, so another replica is to lead");
     true
 }

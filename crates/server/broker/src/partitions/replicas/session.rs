@@ -50,7 +50,8 @@ impl Session {
     /// Returns what the next request says.
     pub(super) fn ask(&mut self) -> SessionFields {
         let unsaid = std::mem::take(&mut self.unsaid);
-        let (mut positions, mut forgotten) = (Vec::new(), Vec::new());
+        let mut positions = Vec::new();
+        let mut forgotten = Vec::new();
         if self.epoch == INITIAL_EPOCH {
             positions.extend(
                 self.positions

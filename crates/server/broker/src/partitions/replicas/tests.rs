@@ -70,7 +70,8 @@ impl Nodes {
     /// Has the controllers of some nodes commit records, and waits until they are in force.
     async fn tell(&self, ids: &[i32], records: Vec<Record>) {
         for id in ids {
-            let (services, records) = (self.node(*id).services(), records.clone());
+            let services = self.node(*id).services();
+            let records = records.clone();
             let committed = services
                 .controller
                 .voter()
@@ -128,7 +129,8 @@ impl Nodes {
     /// All batches of a node's log.
     fn batches(&self, id: i32) -> Vec<u8> {
         let log = self.log(id);
-        let (from, upper_bound) = (log.log_start_offset(), log.log_end_offset());
+        let from = log.log_start_offset();
+        let upper_bound = log.log_end_offset();
         let read = Read {
             from,
             max_bytes: 1 << 20,
@@ -313,7 +315,8 @@ async fn a_damaged_follower_is_repaired_from_its_leader() {
         .partition(TopicId(TOPIC), 0)
         .unwrap()
         .partition_epoch;
-    let (log, whole) = (nodes.log(2), nodes.damage(2));
+    let log = nodes.log(2);
+    let whole = nodes.damage(2);
     eventually("the damage is gone", || (!log.has_gap()).then_some(()));
     eventually("the follower is in sync", || {
         let image = nodes.node(1).services().node.image();
@@ -357,7 +360,8 @@ async fn a_damaged_leader_hands_over() {
     for value in ["a", "b", "c", "d", "e"] {
         wire.append("t", 0, &[value]);
     }
-    let (log, whole) = (nodes.log(1), nodes.damage(1));
+    let log = nodes.log(1);
+    let whole = nodes.damage(1);
     // The other node has the record, so nobody needs to hear of the damage.
     let answer = wire
         .ask(12, &fetch_request(&[("t", 0, 2)]))
@@ -391,11 +395,9 @@ async fn consumers_wait_for_the_replica_that_has_a_lost_segment() {
     )
     .await;
     nodes.elect(1, &[1, 2], &nodes.all()).await;
-    let (mut wire, log, storage) = (
-        nodes.connect(1),
-        nodes.log(1),
-        &nodes.node(1).services().storage,
-    );
+    let mut wire = nodes.connect(1);
+    let log = nodes.log(1);
+    let storage = &nodes.node(1).services().storage;
     for value in ["a", "b"] {
         wire.append("t", 0, &[value]);
         log.roll(0).unwrap();

@@ -26,7 +26,8 @@ impl Drop for StopOnDrop {
 pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
     let _stop = StopOnDrop(tiering.clone());
     let is_unused = tiering.is_private && tiering.store.is_missing_folder().await;
-    let (mut due_ms, mut before) = ((!is_unused).then_some(0), BTreeSet::<TopicId>::new());
+    let mut due_ms = (!is_unused).then_some(0);
+    let mut before = BTreeSet::<TopicId>::new();
     loop {
         let table = topics.load_full();
         if before.iter().any(|id| table.by_id(*id).is_none()) {
@@ -54,7 +55,9 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
 /// Returns whether a deleted topic is left.
 async fn clean_up(tiering: &Arc<Tiering>, topics: &Topics) -> Result<bool, Error> {
     tiering.verify_once().await?;
-    let (catalog, node, mut has_more) = (tiering.catalog(), &tiering.node, false);
+    let catalog = tiering.catalog();
+    let node = &tiering.node;
+    let mut has_more = false;
     for (id, is_marked) in catalog.topics().await? {
         let image = node.image();
         if image.topic(id).is_some() {

@@ -110,7 +110,8 @@ impl Cache {
         if state.bytes >= limit {
             return None;
         }
-        let (slot, bytes) = (Arc::<Slot>::default(), MIN_BYTES.max(extent.length.into()));
+        let slot = Arc::<Slot>::default();
+        let bytes = MIN_BYTES.max(extent.length.into());
         state.bytes += bytes;
         state.items.insert(
             key,
@@ -168,7 +169,8 @@ mod tests {
 
     #[test]
     fn a_block_is_not_displaced_before_its_reader_is_done_or_gone() {
-        let (cache, start) = (Cache::new(2 * MIN_BYTES), Instant::now());
+        let cache = Cache::new(2 * MIN_BYTES);
+        let start = Instant::now();
         let load = |key: &str, priority, seconds| {
             let now = start + Duration::from_secs(seconds);
             let (slot, is_new) = cache.slot(&key.into(), Extent::default(), priority, now)?;

@@ -17,9 +17,12 @@ impl RemoteLog {
     /// Compacts the first `count` entries, and returns the manifest to commit.
     pub(super) fn compact<'a>(&'a self, base: &'a Manifest, count: usize) -> Pending<'a, Manifest> {
         Box::pin(async move {
-            let (tiering, node, old) = (&self.tiering, &self.tiering.node, &base.entries[..count]);
+            let tiering = &self.tiering;
+            let node = &self.tiering.node;
+            let old = &base.entries[..count];
             let _memory = tiering.compactions.acquire().await;
-            let (first_dirty, end) = (base.clean_end.max(base.start), old[count - 1].end);
+            let first_dirty = base.clean_end.max(base.start);
+            let end = old[count - 1].end;
             let settings = dynamic_config::current(node, &node.image())
                 .map_or_else(|_| node.config.cleaner.clone(), |config| config.cleaner);
             let cleaner = Cleaner::new(
@@ -40,7 +43,8 @@ impl RemoteLog {
                     .map_err(unreadable)?;
             }
 
-            let (mut scan, mut entries) = (Scan::new(self, old, base.start), Vec::new());
+            let mut scan = Scan::new(self, old, base.start);
+            let mut entries = Vec::new();
             let time_ms = old.iter().map(|entry| entry.time_ms).fold(0, i64::max);
             let mut object = ObjectBuilder::new(base.start, time_ms, 0);
             while let Some((batches, aborted)) = scan.next().await? {
@@ -99,7 +103,8 @@ impl<'a> Scan<'a> {
     }
 
     async fn next(&mut self) -> Result<Option<(Bytes, Vec<AbortedTransaction>)>, Error> {
-        let (remote, archive) = (self.remote, &self.remote.archive);
+        let remote = self.remote;
+        let archive = &self.remote.archive;
 
         loop {
             let Some(((entry, index), block)) = self.object.as_ref().zip(self.blocks.pop_front())

@@ -44,7 +44,8 @@ impl Tiering {
                 return Ok(true);
             }
         };
-        let (tiering, result) = (self.clone(), Arc::new(OnceLock::new()));
+        let tiering = self.clone();
+        let result = Arc::new(OnceLock::new());
         lookups.insert(
             key,
             Lookup {
@@ -66,7 +67,8 @@ impl Tiering {
     }
 
     async fn find_end(&self, key: Key) -> Result<Option<Resumption>, Error> {
-        let (archive, _permit) = (self.archive(key), self.manifest_reads.acquire().await);
+        let archive = self.archive(key);
+        let _permit = self.manifest_reads.acquire().await;
         match self.load_manifest(&archive).await? {
             Some(manifest) => resumption(&archive, &manifest, manifest.end)
                 .await

@@ -71,7 +71,8 @@ struct Round<'a> {
 
 impl Round<'_> {
     async fn maintain(&mut self) -> Result<bool, Error> {
-        let (remote, partition) = (self.remote, self.partition);
+        let remote = self.remote;
+        let partition = self.partition;
         self.writer.is_cleared = false;
         // Under load, each round would otherwise close another tiny segment.
         if self
@@ -135,7 +136,9 @@ impl Round<'_> {
         base: &Manifest,
         segments: &[SegmentFacts],
     ) -> Result<Option<Manifest>, Error> {
-        let (remote, partition, config) = (self.remote, self.partition, self.remote.config());
+        let remote = self.remote;
+        let partition = self.partition;
+        let config = self.remote.config();
         // Another replica may have what this one lacks.
         let is_whole = !(remote.log.has_gap() && partition.expects_successor());
         let due = policy::uploads(
@@ -208,10 +211,12 @@ impl Round<'_> {
 
     /// Makes the manifest agree with this log, and commits it, which fences earlier leaders.
     async fn attach(&mut self) -> Result<Arc<Manifest>, Error> {
-        let (remote, log) = (self.remote, &self.remote.log);
+        let remote = self.remote;
+        let log = &self.remote.log;
         let loaded = self.load().await?;
         // In this order, because DeleteRecords moves them in the other.
-        let (local_start, earliest) = (log.log_start_offset(), log.earliest_offset());
+        let local_start = log.log_start_offset();
+        let earliest = log.earliest_offset();
         let first = if log.is_start_confirmed() {
             earliest
         } else {
@@ -278,8 +283,11 @@ impl Round<'_> {
         base: Arc<Manifest>,
         segments: &[SegmentFacts],
     ) -> Result<Arc<Manifest>, Error> {
-        let (log, config, now_ms) = (&self.remote.log, self.remote.config(), unix_ms());
-        let (retention, mut start) = (Retention::total(&config), log.earliest_offset());
+        let log = &self.remote.log;
+        let config = self.remote.config();
+        let now_ms = unix_ms();
+        let retention = Retention::total(&config);
+        let mut start = log.earliest_offset();
         if base.entries.is_empty()
             && (config.remote_log_copy_disable || self.remote.tiering.unprepared_broker().is_some())
         {
@@ -351,7 +359,8 @@ impl Round<'_> {
     }
 
     async fn raise_log_start(&self, start: Offset) -> Result<(), Error> {
-        let (log, partition) = (&self.remote.log, self.partition.clone());
+        let log = &self.remote.log;
+        let partition = self.partition.clone();
         if start <= log.earliest_offset() && log.is_start_confirmed() {
             return Ok(());
         }
@@ -361,7 +370,9 @@ impl Round<'_> {
     }
 
     async fn sweep(&mut self) -> Result<(), Error> {
-        let (writer, remote, now_ms) = (&mut *self.writer, self.remote, unix_ms());
+        let writer = &mut *self.writer;
+        let remote = self.remote;
+        let now_ms = unix_ms();
         let Some(manifest) = writer.base.clone().filter(|base| base.number > 0) else {
             return Ok(());
         };

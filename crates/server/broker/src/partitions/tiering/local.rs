@@ -72,7 +72,8 @@ impl RemoteLog {
     pub(super) async fn roll_if_expired(&self) -> Result<(), Error> {
         let retention = Retention::local(&self.config());
         self.on_log(move |log| {
-            let (segments, now_ms) = (log.segment_facts()?, unix_ms());
+            let segments = log.segment_facts()?;
+            let now_ms = unix_ms();
             if retention.expired(&segments, now_ms).len() == segments.len() {
                 log.roll(now_ms)
             } else {

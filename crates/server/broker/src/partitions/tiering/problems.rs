@@ -32,7 +32,8 @@ impl RemoteLog {
             matches!(error, Error::Conflict | Error::Fenced(_) | Error::Log(_))
                 && failing_for <= USUAL_CONFLICTS
         };
-        let (error, partition) = (error.filter(|error| !is_usual(error)), self.log.partition());
+        let error = error.filter(|error| !is_usual(error));
+        let partition = self.log.partition();
         let before = std::mem::replace(&mut self.problems.lock().step, error.cloned());
         // Readers that wait for the manifest get the error.
         self.manifest.send_if_modified(|_| error.is_some());
@@ -83,17 +84,17 @@ pub(crate) fn lines(
     remotes: &[&Arc<RemoteLog>],
     exists: &dyn Fn(TopicId) -> bool,
 ) -> Vec<String> {
-    let (mut lines, mut failing, mut is_in_use) = (Vec::new(), Vec::new(), false);
+    let mut lines = Vec::new();
+    let mut failing = Vec::new();
+    let mut is_in_use = false;
     for remote in remotes {
         is_in_use |= remote.log.is_tiered();
-        let (name, start) = (
-            format!(
-                "{} {}",
-                remote.log.partition().topic,
-                remote.log.partition().partition
-            ),
-            remote.log.earliest_offset(),
+        let name = format!(
+            "{} {}",
+            remote.log.partition().topic,
+            remote.log.partition().partition
         );
+        let start = remote.log.earliest_offset();
         let holes = remote
             .manifest()
             .map(|manifest| manifest.holes.clone())

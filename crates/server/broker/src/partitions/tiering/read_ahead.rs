@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn the_limit_follows_the_shortest_recent_latency() {
-        let (mut limit, start) = (ReadAheadLimit::default(), Instant::now());
+        let mut limit = ReadAheadLimit::default();
+        let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         for (begun, latency, mib) in [
             (0, 50, 96),

@@ -127,7 +127,8 @@ impl RemoteLog {
     /// Damage is reported as that of a local log. All else becomes an error after which clients try again.
     fn failed(&self, error: &Error) -> storage::Error {
         self.counters.fetch_errors.fetch_add(1, Relaxed);
-        let (path, why) = (self.tiering.store.to_string().into(), error.to_string());
+        let path = self.tiering.store.to_string().into();
+        let why = error.to_string();
         match error {
             Error::Damaged(_) | Error::Missing(_) => storage::Error::Corrupt {
                 path,
@@ -172,11 +173,9 @@ impl Reader {
         let index = self.index(&entry).await?;
         if let Some(block) = index.blocks_from(read.from).first() {
             let slot = self.slot(&entry, Some(*block)).await;
-            let (window, reader, end) = (
-                slot.read_ahead_bytes.swap(0, Relaxed),
-                self.clone(),
-                block.end.min(entry.end),
-            );
+            let window = slot.read_ahead_bytes.swap(0, Relaxed);
+            let reader = self.clone();
+            let end = block.end.min(entry.end);
             if window > 0 && !self.remote.tiering.is_slow() {
                 self.remote.tiering.spawn(
                     "tier-reader",
@@ -228,8 +227,9 @@ impl Reader {
 
     /// Loads the blocks from an offset on. It stops at the first obstacle, which the reader then meets by itself.
     async fn read_ahead(&self, from: Offset, window: u64) -> Option<()> {
-        let (mut walk, mut entries, mut bytes) =
-            (Walk::new(&self.manifest.entries, from), Vec::new(), 0);
+        let mut walk = Walk::new(&self.manifest.entries, from);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         // All indexes at once, and further than the blocks, so that their latency is hidden too.
         while bytes < 2 * window
             && entries.len() < MAX_READ_AHEAD_OBJECTS
@@ -271,7 +271,8 @@ impl Reader {
                 if block.max_timestamp < timestamp {
                     continue;
                 }
-                let (batches, offsets) = (self.block_once(&entry, *block).await?, start..entry.end);
+                let batches = self.block_once(&entry, *block).await?;
+                let offsets = start..entry.end;
                 let found = self
                     .remote
                     .tiering
@@ -370,16 +371,16 @@ impl Reader {
 
     /// Has a block loaded, or else the entry's index or page, if the cache lacks it and has room.
     fn load(&self, entry: &Entry, block: Option<Block>, priority: Priority) -> Option<Arc<Slot>> {
-        let (tiering, extent) = (
-            &self.remote.tiering,
-            block.map_or(entry.index, |block| block.extent),
-        );
+        let tiering = &self.remote.tiering;
+        let extent = block.map_or(entry.index, |block| block.extent);
         let (slot, is_new) = tiering
             .cache
             .slot(&entry.key, extent, priority, Instant::now())?;
         if is_new {
             slot.read_ahead_bytes.store(BLOCK_BYTES as u64, Relaxed);
-            let (reader, entry, slot) = (self.clone(), entry.clone(), slot.clone());
+            let reader = self.clone();
+            let entry = entry.clone();
+            let slot = slot.clone();
             tiering.spawn(
                 "tier-reader",
                 Box::pin(async move {
@@ -393,7 +394,9 @@ impl Reader {
     }
 
     async fn request(&self, entry: &Entry, block: Option<Block>) -> Result<Piece, Error> {
-        let (remote, archive, tiering) = (&self.remote, &self.remote.archive, &self.remote.tiering);
+        let remote = &self.remote;
+        let archive = &self.remote.archive;
+        let tiering = &self.remote.tiering;
         let extent = block.map_or(entry.index, |block| block.extent);
         tiering
             .keep_pace(&tiering.fetch_pace, extent.length.into())

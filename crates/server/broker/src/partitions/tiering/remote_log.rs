@@ -131,8 +131,10 @@ impl RemoteLog {
     }
 
     async fn run(&self) {
-        let (mut writer, mut failures) = (Writer::default(), 0_u32);
-        let (mut follower, mut first_failure) = (FollowerState::default(), Instant::now());
+        let mut writer = Writer::default();
+        let mut failures = 0_u32;
+        let mut follower = FollowerState::default();
+        let mut first_failure = Instant::now();
         loop {
             let has_more = match &self.role {
                 Role::Leader(partition) => match partition.upgrade() {

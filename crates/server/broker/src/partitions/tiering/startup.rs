@@ -111,7 +111,8 @@ impl Tiering {
     }
 
     async fn identify(&self, required: Option<(NodeId, &str)>) -> Result<String, Error> {
-        let (store, cluster_id) = (&self.store, &*self.node.cluster_id);
+        let store = &self.store;
+        let cluster_id = &*self.node.cluster_id;
         let found = match self.is_private {
             true => Some(format!("of-node-{}", self.node.node_id)),
             false => {
@@ -148,7 +149,8 @@ impl Tiering {
 
     /// Fails unless the store is the one with which this broker has registered.
     pub(super) async fn verify(&self) -> Result<(), Error> {
-        let (store, cluster_id) = (&self.store, &*self.node.cluster_id);
+        let store = &self.store;
+        let cluster_id = &*self.node.cluster_id;
         if self.is_private {
             store.prepare().await?;
         }

@@ -20,7 +20,8 @@ impl RemoteLog {
         segments: &'a [SegmentFacts],
     ) -> Pending<'a, Manifest> {
         Box::pin(async move {
-            let (mut manifest, mut from) = (base.clone(), base.end);
+            let mut manifest = base.clone();
+            let mut from = base.end;
             for &segment in segments.iter().take(COMMIT_SEGMENTS) {
                 while manifest.end < segment.end {
                     self.tiering.keep_pace(&self.tiering.copy_pace, 0).await;
@@ -91,10 +92,8 @@ fn read_object(
     if log.flushed_offset() < segment.end {
         log.flush()?;
     }
-    let (mut object, mut next) = (
-        ObjectBuilder::new(from, segment.modified_ms, segment.size),
-        from,
-    );
+    let mut object = ObjectBuilder::new(from, segment.modified_ms, segment.size);
+    let mut next = from;
     while next < segment.end && !object.is_full() && object.size() < max_bytes {
         match log.read(Read {
             from: next,

@@ -97,7 +97,8 @@ async fn exchange(
         }
         _ => return None,
     };
-    let ((mut message, mut client), mut server) = (started.ok()?, Exchange::new(enabled.clone()));
+    let (mut message, mut client) = started.ok()?;
+    let mut server = Exchange::new(enabled.clone());
     loop {
         let (challenge, next) = match server
             .respond(&message, &node.image(), node.now_ms())

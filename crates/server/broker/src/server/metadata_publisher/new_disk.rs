@@ -30,7 +30,8 @@ impl MetadataPublisher {
             }
         }
         if let Some(first) = begun.first() {
-            let (partition, partitions) = (first.partition(), begun.len());
+            let partition = first.partition();
+            let partitions = begun.len();
             tracing::warn!(%partition, partitions, "partitions were on a disk that is gone, and begin again without their records");
         }
     }

@@ -66,7 +66,8 @@ impl MetadataPublisher {
         let Some(tiering) = self.tiering.as_ref().filter(|_| topic.is_tiered()) else {
             return true;
         };
-        let (partition, here) = (&update.partition, self.node.node_id);
+        let partition = &update.partition;
+        let here = self.node.node_id;
         let was_in_sync = has_followed
             && update
                 .before

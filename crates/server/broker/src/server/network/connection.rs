@@ -64,10 +64,8 @@ pub(crate) async fn serve(
     mut permit: ConnectionPermit,
     request_memory: Option<Arc<RequestMemory>>,
 ) {
-    let (config, client_memory) = (
-        &context.services.node.config,
-        &context.services.client_memory,
-    );
+    let config = &context.services.node.config;
+    let client_memory = &context.services.client_memory;
     let idle = config.network.connections_max_idle_ms;
     let longest = config.network.socket_request_max_bytes.as_usize();
     let longest = longest.min(client_memory.longest_request());
@@ -76,7 +74,8 @@ pub(crate) async fn serve(
     let now = Instant::now();
     let _open = context.counters.connection(context.listener);
     let (activity, closing) = permit.split();
-    let (node, throttle) = (context.services.node.clone(), context.throttle.clone());
+    let node = context.services.node.clone();
+    let throttle = context.throttle.clone();
     let mut connection = Connection {
         incoming: Incoming::new(longest, request_memory, idle),
         outbox: Outbox::new(config.log.mainstem_verify_every_read),
@@ -249,7 +248,9 @@ impl Connection<'_> {
                 Box::pin(self.authenticate(stream, frame)).await?;
                 continue;
             }
-            let (bytes, received, begun) = (frame.len(), self.received, self.now);
+            let bytes = frame.len();
+            let received = self.received;
+            let begun = self.now;
             let started = dispatch::start(&self.context, without_buffer(frame));
             if !matches!(started, Ok((_, Invocation::Produce(..)))) {
                 self.produce(stream, std::mem::take(&mut gathered)).await?;

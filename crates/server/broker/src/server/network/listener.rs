@@ -227,7 +227,8 @@ impl ListeningSocket {
             let Ok(stream) = self.options.prepare(&stream).and_then(|()| stream.detach()) else {
                 continue;
             };
-            let (services, request_memory) = (services.clone(), request_memory.clone());
+            let services = services.clone();
+            let request_memory = request_memory.clone();
             shards.lock().spawn(move |counters| async move {
                 let Ok(stream) = stream.attach() else { return };
                 let context = ConnectionContext {

@@ -57,7 +57,8 @@ impl Shards {
             .min_by_key(|shard| shard.load.load(Ordering::Relaxed))
             .expect("there is at least one shard");
         shard.load.fetch_add(1, Ordering::Relaxed);
-        let (load, counters) = (shard.load.clone(), shard.counters.clone());
+        let load = shard.load.clone();
+        let counters = shard.counters.clone();
         shard.thread.spawn(async move {
             connection(counters).await;
             load.fetch_sub(1, Ordering::Relaxed);

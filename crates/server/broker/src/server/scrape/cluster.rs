@@ -348,7 +348,8 @@ fn quorum(services: &Services, encoder: &mut Encoder) {
 
 /// What a broker without a voter knows of the quorum.
 fn observed_quorum(services: &Services) -> QuorumDescription {
-    let (controller, image) = (services.node.metadata.controller(), services.node.image());
+    let controller = services.node.metadata.controller();
+    let image = services.node.image();
     let has_session = services.node.contact() == Contact::Controller;
     QuorumDescription {
         leader: controller

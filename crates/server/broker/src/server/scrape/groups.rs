@@ -229,7 +229,8 @@ async fn list_offsets(
     partitions: BTreeSet<(&String, i32)>,
     timestamp: i64,
 ) -> Offsets {
-    let (image, mut offsets) = (services.node.image(), Offsets::new());
+    let image = services.node.image();
+    let mut offsets = Offsets::new();
     let mut requests = BTreeMap::<NodeId, ListOffsetsRequest>::new();
     for (topic, index) in partitions {
         if let Some(partition) = services.topics.partition(topic, index) {

@@ -53,10 +53,8 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
             balance::DRAINING,
         ),
     ];
-    let (image, resource) = (
-        node.image(),
-        ::metadata::ConfigResource::broker(node.node_id),
-    );
+    let image = node.image();
+    let resource = ::metadata::ConfigResource::broker(node.node_id);
     for (name, help, mark) in marks {
         let is_on = image
             .config_value(&resource, mark)

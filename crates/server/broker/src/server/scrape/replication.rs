@@ -5,7 +5,8 @@ use telemetry::{Encoder, Kind};
 
 pub(super) fn write(services: &Services, encoder: &mut Encoder) {
     let state = &services.replication;
-    let (leader, follower) = (&state.leader_throttle, &state.follower_throttle);
+    let leader = &state.leader_throttle;
+    let follower = &state.follower_throttle;
     let help = "Bytes of throttled replicas that were sent or copied while they were not in sync.";
     encoder
         .family(

@@ -17,7 +17,8 @@ struct Sample {
 }
 
 pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
-    let (mut starts, mut lags) = (Vec::new(), Vec::new());
+    let mut starts = Vec::new();
+    let mut lags = Vec::new();
     let _ = tokio::time::timeout(
         TIMEOUT,
         Box::pin(collect_progress(services, &mut starts, &mut lags)),

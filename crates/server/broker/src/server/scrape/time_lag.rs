@@ -69,10 +69,8 @@ pub(super) async fn measure(
     services: &Services,
     ends: BTreeMap<Position, i64>,
 ) -> BTreeMap<Position, i64> {
-    let (deadline, known) = (
-        Instant::now() + BUDGET,
-        services.node.metrics.lag_timestamps.lock().clone(),
-    );
+    let deadline = Instant::now() + BUDGET;
+    let known = services.node.metrics.lag_timestamps.lock().clone();
     let search = |(position, end): (Position, i64)| Search {
         timestamp: known.get(&position).copied(),
         unread: position.2..end,
@@ -82,7 +80,8 @@ pub(super) async fn measure(
         ends.into_iter().map(search).partition(Search::is_done);
     // If time is short, it is not always the same groups that are left out.
     searches.shuffle(&mut rand::rng());
-    let (mut local, mut remote) = (Vec::new(), Vec::new());
+    let mut local = Vec::new();
+    let mut remote = Vec::new();
     for search in searches {
         match services
             .topics
@@ -122,7 +121,8 @@ fn read_here(
     deadline: Instant,
 ) -> Option<Search> {
     while !search.is_done() && Instant::now() < deadline {
-        let (from, upper_bound) = (Offset(search.unread.start), partition.high_watermark());
+        let from = Offset(search.unread.start);
+        let upper_bound = partition.high_watermark();
         let read = Read {
             from,
             max_bytes: READ_BYTES as usize,
@@ -148,8 +148,9 @@ fn read_here(
 /// Sends one Fetch to each leader, and returns the searches that have not failed.
 async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
     let image = services.node.image();
-    let (mut requests, mut asked, mut waiting) =
-        (BTreeMap::<NodeId, _>::new(), BTreeMap::new(), Vec::new());
+    let mut requests = BTreeMap::<NodeId, _>::new();
+    let mut asked = BTreeMap::new();
+    let mut waiting = Vec::new();
     for search in searches {
         let (name, index, _) = &search.position;
         let Some(topic) = image.topic_named(name) else {

@@ -62,10 +62,8 @@ fn range_splits_equal_topics_in_the_same_way() {
 
 #[test]
 fn range_orders_static_members_by_their_instance_ids() {
-    let (ids, instances) = (
-        ["a", "b", "c"].map(MemberId::from),
-        [None, Some("j"), Some("i")].map(|id| id.map(InstanceId::from)),
-    );
+    let ids = ["a", "b", "c"].map(MemberId::from);
+    let instances = [None, Some("j"), Some("i")].map(|id| id.map(InstanceId::from));
     let mut problem = Problem::default();
     let class = problem.add_class([(topic(0), 3)]);
     for (member_id, instance_id) in ids.iter().zip(&instances) {

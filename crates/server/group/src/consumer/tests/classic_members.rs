@@ -67,7 +67,8 @@ pub(super) fn sync(name: &str, generation: i32) -> Sync {
 }
 
 pub(super) fn classic_beat(name: &str, generation: i32) -> crate::Heartbeat {
-    let (group_id, member_id) = (group_id(), classic_id(name));
+    let group_id = group_id();
+    let member_id = classic_id(name);
     crate::Heartbeat {
         group_id,
         member_id,

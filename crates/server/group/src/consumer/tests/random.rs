@@ -142,7 +142,8 @@ impl Client {
         if consumer_group(world.driver.core()).is_none_or(|group| group.members.is_empty()) {
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
-        let (name, code) = (self.name(), |error: Failure| error.code());
+        let name = self.name();
+        let code = |error: Failure| error.code();
         if self.epoch > 0 && !self.is_unsure {
             return world
                 .ask(classic_beat(&name, self.epoch))
@@ -254,7 +255,8 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
         .into_iter()
         .chain(round.cycle().take(35 * (CLIENTS + 2)))
         .collect();
-    let (mut follower, mut replayed_to) = (new_shard(), 0);
+    let mut follower = new_shard();
+    let mut replayed_to = 0;
     for step in steps.iter().chain(&calm) {
         take(&mut world, &mut clients, step);
         check_single_owners(&world, &mut clients);

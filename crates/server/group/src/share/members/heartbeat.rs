@@ -75,11 +75,10 @@ impl ShareGroup {
                 assignment: None,
             });
         }
-        let (cluster, settings) = (turn.cluster, turn.cluster.settings(&self.id));
-        let (newcomer, max_size) = (
-            Member::default(),
-            usize::try_from(cluster.config().group_share_max_size).unwrap_or(1),
-        );
+        let cluster = turn.cluster;
+        let settings = turn.cluster.settings(&self.id);
+        let newcomer = Member::default();
+        let max_size = usize::try_from(cluster.config().group_share_max_size).unwrap_or(1);
         let member = match self.members.get(member_id) {
             Some(member) => member,
             None if request.member_epoch != JOIN_EPOCH => return Err(unknown_member(member_id)),

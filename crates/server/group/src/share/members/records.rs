@@ -171,7 +171,8 @@ pub(super) fn member_tombstones(
     group_id: &GroupId,
     member_id: &MemberId,
 ) -> [CoordinatorRecord; 3] {
-    let (group, member) = (|| group_id.0.clone(), || member_id.0.clone());
+    let group = || group_id.0.clone();
+    let member = || member_id.0.clone();
     [
         tombstone(&AssignmentKey {
             group_id: group(),

@@ -182,7 +182,8 @@ impl ShareGroup {
         {
             return Err(Failure::DeletingShareState(self.id.clone()));
         }
-        let (epoch, cluster) = (self.epoch.saturating_add(1), turn.cluster);
+        let epoch = self.epoch.saturating_add(1);
+        let cluster = turn.cluster;
         turn.out.records.push(records::epoch(&self.id, epoch, 0));
         turn.out
             .records

@@ -30,7 +30,8 @@ impl Queue {
             offsets: offsets(first, last),
             is_deliverable: true,
         };
-        let (log, limits) = (batches.iter().map(span).collect(), limits());
+        let log = batches.iter().map(span).collect();
+        let limits = limits();
         Self {
             locks: SharePartition::new(Offset(0), &[], &limits),
             log,
@@ -227,7 +228,8 @@ fn a_record_that_kills_its_consumers_takes_no_other_with_it() {
         (0..8).map(|offset| (offset, offset)).collect(),
     ] {
         let mut queue = Queue::of(&log);
-        let (mut accepted, mut sizes) = (Vec::new(), Vec::new());
+        let mut accepted = Vec::new();
+        let mut sizes = Vec::new();
         while let [(first, last, _)] = queue.fetch("a", 100)[..] {
             if (first..=last).contains(&2) {
                 sizes.push(last - first + 1);

@@ -24,7 +24,8 @@ impl Group {
     fn new(partitions: i32) -> Self {
         let mut cluster = Cluster::default();
         cluster.set_topic(Topic::new("t".into(), TOPIC, partitions));
-        let (log, now) = (MemoryLog::default(), start());
+        let log = MemoryLog::default();
+        let now = start();
         let driver = Driver::new(
             GroupShard::new(GroupConfig::default(), cluster.clone()),
             Duration::from_secs(5),
@@ -330,7 +331,8 @@ fn each_alteration_has_a_higher_state_epoch() {
 
 #[test]
 fn no_state_epoch_is_repeated_after_a_deletion() {
-    let (mut group, mut epochs) = (Group::new(1), Vec::new());
+    let mut group = Group::new(1);
+    let mut epochs = Vec::new();
     for round in 0..32 {
         let [joins, deletes_group, reloads, compacts] = [1, 2, 4, 8].map(|bit| round & bit != 0);
         if joins {

@@ -176,11 +176,9 @@ impl World {
             return;
         };
         if arrives {
-            let (start_offset, complete_count, batches) = (
-                changes.start_offset,
-                changes.complete_count,
-                changes.batches.clone(),
-            );
+            let start_offset = changes.start_offset;
+            let complete_count = changes.complete_count;
+            let batches = changes.batches.clone();
             let leader_epoch = self.leader_epoch;
             self.execute(Operation::Write(ShareState {
                 state_epoch: 1,
@@ -218,7 +216,8 @@ impl World {
 
     fn time_out(&mut self) {
         let prune = self.store.wait(30_000).expect("it is time to prune");
-        let (before, end) = (prune.before.0 as usize, self.store.log.entries.len());
+        let before = prune.before.0 as usize;
+        let end = self.store.log.entries.len();
         assert_eq!(
             self.store.loaded(before..end),
             self.store.states(),

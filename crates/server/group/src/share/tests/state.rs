@@ -218,7 +218,8 @@ fn a_snapshot_follows_the_updates_and_a_tombstone_has_its_key() {
         Entry::Record(_, record) => (record.key[1], record.value.is_some()),
         Entry::End(..) => unreachable!("there are no transactions"),
     };
-    let (snapshot, update) = ((0, true), (1, true));
+    let snapshot = (0, true);
+    let update = (1, true);
     let kinds: Vec<_> = store.log.entries.iter().map(kind).collect();
     assert_eq!(
         kinds,

@@ -30,10 +30,8 @@ fn assigned(
             },
         )
     };
-    let (id, states) = (
-        MemberId::default(),
-        members.iter().map(state).collect::<Vec<_>>(),
-    );
+    let id = MemberId::default();
+    let states = members.iter().map(state).collect::<Vec<_>>();
     let participants = states.iter().map(|(metadata, current)| Participant {
         id: &id,
         metadata,

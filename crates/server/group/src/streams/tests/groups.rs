@@ -287,7 +287,8 @@ fn endpoints_are_sent_when_they_change_and_after_a_failover() {
             .unwrap();
     }
     world.settle(&[]);
-    let (mut known, both) = (0, r#"2 [("a", [1])] | 1 [("a", [0]), ("b", [0])]"#);
+    let mut known = 0;
+    let both = r#"2 [("a", [1])] | 1 [("a", [0]), ("b", [0])]"#;
     assert_eq!(endpoints(&mut world, &mut known).unwrap(), both);
     assert_eq!(endpoints(&mut world, &mut known), None);
     world.fail_over();
@@ -399,11 +400,9 @@ fn a_deleted_group_leaves_a_tombstone_for_each_key() {
 fn invalid_heartbeats_change_nothing() {
     let mut world = World::new("a", "a=1");
     world.settle(&["a"]);
-    let (join, beat, records) = (
-        world.request("b"),
-        world.request("a"),
-        world.log.entries.len(),
-    );
+    let join = world.request("b");
+    let beat = world.request("a");
+    let records = world.log.entries.len();
     let owning = |id| Some([(task(id), Role::Active)].into());
     for request in [
         Heartbeat {

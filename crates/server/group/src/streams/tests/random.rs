@@ -24,7 +24,8 @@ fn check_exclusive<'a>(
     members: impl Iterator<Item = (&'a str, Vec<(&'a TaskId, &'a Role)>)>,
     seed: u64,
 ) {
-    let (mut active, mut in_process) = (BTreeSet::new(), BTreeSet::new());
+    let mut active = BTreeSet::new();
+    let mut in_process = BTreeSet::new();
     for (process, tasks) in members {
         for (task, _) in tasks.iter().filter(|(_, role)| **role == Role::Active) {
             assert!(active.insert(*task), "seed {seed}: two members run {task}");
@@ -208,7 +209,9 @@ fn check_end(world: &mut World, seed: u64) {
 fn tasks_stay_exclusive_and_the_log_gives_the_state() {
     for seed in 0..40 {
         let mut world = World::new("a >r +one; <r=3 +two; b", "a=5 b=2 r=3 one=5 two=3");
-        let (mut random, mut follower, mut replayed) = (Random(seed), world.replayed(), 0);
+        let mut random = Random(seed);
+        let mut follower = world.replayed();
+        let mut replayed = 0;
         for step in 0..400 {
             world.log.refuse = (random.below(15) == 0).then_some(Refusal::NotEnoughReplicas);
             act(&mut world, &mut random, step, seed);

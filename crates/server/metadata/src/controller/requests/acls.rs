@@ -30,7 +30,8 @@ impl Decide for CreateAclsRequest {
         moment: &mut Moment<'_>,
     ) -> Result<Decision<CreateAclsResponse>, Error> {
         let mut created = BTreeSet::new();
-        let (mut records, mut results) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut results = Vec::new();
         for creation in &self.creations {
             let outcome = validate(image, creation).map(|acl| {
                 if !image.acl_index().contains(&acl) && created.insert(acl) {
@@ -148,7 +149,8 @@ impl Decide for DeleteAclsRequest {
                 .or_default()
                 .extend(entry.to_acl().map(|acl| (acl, &**entry)));
         }
-        let (mut deleted, mut matches) = (BTreeSet::new(), 0);
+        let mut deleted = BTreeSet::new();
+        let mut matches = 0;
         let mut filter_results = Vec::new();
         for filter in &self.filters {
             let mut matching_acls = Vec::new();

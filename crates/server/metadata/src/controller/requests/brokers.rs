@@ -49,7 +49,8 @@ impl Decide for BrokerRegistrationRequest {
             directories: self.log_dirs.iter().copied().map(DirectoryId).collect(),
             previous_epoch: BrokerEpoch(self.previous_broker_epoch),
         };
-        let (id, now) = (registration.id, moment.now);
+        let id = registration.id;
+        let now = moment.now;
         let is_alive = |broker: &Arc<BrokerRegistration>| {
             moment.sessions.is_valid(id, broker.epoch, now) && !is_restart_of(broker, &registration)
         };
@@ -207,7 +208,8 @@ impl Decide for AllocateProducerIdsRequest {
         image: &MetadataImage,
         _: &mut Moment<'_>,
     ) -> Result<Decision<AllocateProducerIdsResponse>, Error> {
-        let (broker, epoch) = (NodeId(self.broker_id), BrokerEpoch(self.broker_epoch));
+        let broker = NodeId(self.broker_id);
+        let epoch = BrokerEpoch(self.broker_epoch);
         let Decision {
             records,
             reply: block,

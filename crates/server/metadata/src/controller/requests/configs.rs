@@ -72,7 +72,8 @@ fn replacement_response(
     error_code: i16,
     error_message: Option<Text>,
 ) -> ReplacementResponse {
-    let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
+    let resource_type = resource.resource_type;
+    let resource_name = resource.resource_name.clone();
     ReplacementResponse {
         error_code,
         error_message,
@@ -142,7 +143,8 @@ fn alteration_response(
     error_code: i16,
     error_message: Option<Text>,
 ) -> AlterationResponse {
-    let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
+    let resource_type = resource.resource_type;
+    let resource_name = resource.resource_name.clone();
     AlterationResponse {
         error_code,
         error_message,

@@ -26,7 +26,8 @@ impl Decide for AssignReplicasToDirsRequest {
                 }));
             }
         }
-        let (broker, epoch) = (NodeId(self.broker_id), BrokerEpoch(self.broker_epoch));
+        let broker = NodeId(self.broker_id);
+        let epoch = BrokerEpoch(self.broker_epoch);
         let Decision {
             records,
             reply: results,

@@ -28,7 +28,8 @@ impl Decide for AlterPartitionRequest {
                 requests.push(request(TopicId(topic.topic_id), partition, moment.version)?);
             }
         }
-        let (broker, epoch) = (NodeId(self.broker_id), BrokerEpoch(self.broker_epoch));
+        let broker = NodeId(self.broker_id);
+        let epoch = BrokerEpoch(self.broker_epoch);
         let Decision {
             records,
             reply: altered,

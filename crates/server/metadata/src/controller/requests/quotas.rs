@@ -33,7 +33,8 @@ impl Decide for AlterClientQuotasRequest {
         _: &mut Moment<'_>,
     ) -> Result<Decision<Self::Response>, Error> {
         let named_twice = repeated(self.entries.iter().map(entity));
-        let (mut records, mut entries) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut entries = Vec::new();
         for entry in &self.entries {
             let entity = entity(entry);
             let outcome = match named_twice.contains(&entity) {

@@ -297,7 +297,8 @@ fn topics_are_deleted_by_name_and_by_id() {
         topic_id: id,
         ..by_name("b")
     };
-    let (none, invalid) = (ErrorCode::NONE, ErrorCode::INVALID_REQUEST);
+    let none = ErrorCode::NONE;
+    let invalid = ErrorCode::INVALID_REQUEST;
     check_deletion(
         true,
         6,
@@ -616,7 +617,8 @@ fn the_leader_changes_the_in_sync_replicas() {
             topic_id,
             partitions: vec![partition],
         }];
-        let (broker_id, broker_epoch) = (leader.0, epoch_of(leader.0));
+        let broker_id = leader.0;
+        let broker_epoch = epoch_of(leader.0);
         AlterPartitionRequest {
             broker_id,
             broker_epoch,
@@ -632,7 +634,8 @@ fn the_leader_changes_the_in_sync_replicas() {
             "{request:?}"
         );
     };
-    let (own, current) = ((leader.0, epoch_of(leader.0)), (other, epoch_of(other)));
+    let own = (leader.0, epoch_of(leader.0));
+    let current = (other, epoch_of(other));
     check(request(&[own], 0), 3, ErrorCode::NONE, &[leader.0]);
     check(
         request(&[own, current], 0),

@@ -119,7 +119,8 @@ fn others_lead_what_was_in_a_failed_directory() {
 #[test]
 fn a_lost_replica_is_in_sync_again_when_it_has_a_directory() {
     let mut image = two_directories();
-    let (lost, found) = (replica(&image, 0, 1), replica(&image, 0, 502));
+    let lost = replica(&image, 0, 1);
+    let found = replica(&image, 0, 502);
     assert_eq!(assign(&mut image, &[lost]), [ErrorCode::NONE]);
     assert_eq!(
         (get(&image, 0).leader, &get(&image, 0).isr[..]),
@@ -153,7 +154,8 @@ fn a_lost_replica_leads_again_if_nobody_else_can() {
     let mut image = two_directories();
     let decision = fence_broker(&image, NodeId(2), broker(2).epoch).unwrap();
     commit(&mut image, decision);
-    let (lost, found) = (replica(&image, 0, 1), replica(&image, 0, 502));
+    let lost = replica(&image, 0, 1);
+    let found = replica(&image, 0, 502);
     assign(&mut image, &[lost]);
     assert_eq!(get(&image, 0).leader, None);
     assign(&mut image, &[found]);

@@ -97,7 +97,8 @@ fn a_partition_moves_when_the_new_replicas_are_in_sync() {
     let mut image = on(&[1, 2]);
     start(&mut image, &[3, 4]);
     check(&image, [&[3, 4, 1, 2], &[3, 4], &[1, 2], &[1, 2]], 1);
-    let (before, epoch) = (partition(&image), LeaderEpoch(0));
+    let before = partition(&image);
+    let epoch = LeaderEpoch(0);
     assert_eq!(
         (before.leader_epoch, before.partition_epoch),
         (epoch, PartitionEpoch(1))

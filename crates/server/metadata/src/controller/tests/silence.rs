@@ -10,7 +10,8 @@ struct Controller {
 
 impl Controller {
     fn new(partitions: &[(i32, &[i32])]) -> Self {
-        let (mut image, start) = (cluster(&[1, 2, 3]), Instant::now());
+        let mut image = cluster(&[1, 2, 3]);
+        let start = Instant::now();
         create(
             &mut image,
             &[with_config(

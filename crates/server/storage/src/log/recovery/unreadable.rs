@@ -106,7 +106,8 @@ fn ends_unwritten(header: &BatchHeader, batch: &[u8]) -> bool {
 
 /// The offset after the damaged batches at the end of a log, as far as their headers tell. They have at least one record.
 fn claimed_end(file: &dyn LogFile, end: &ScanEnd) -> io::Result<Offset> {
-    let (mut position, mut next) = (end.valid, end.next);
+    let mut position = end.valid;
+    let mut next = end.next;
     while let Some(header) = header_at(file, position)?.filter(|header| header.base_offset == next)
     {
         let counts = [

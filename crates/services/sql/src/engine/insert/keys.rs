@@ -57,7 +57,8 @@ fn partial_keys<'a>(condition: &'a Expression, table: &Source) -> Result<Vec<Par
         Expression::Logical {
             or, left, right, ..
         } => {
-            let (mut left, right) = (partial_keys(left, table)?, partial_keys(right, table)?);
+            let mut left = partial_keys(left, table)?;
+            let right = partial_keys(right, table)?;
             if (if *or {
                 left.len() + right.len()
             } else {

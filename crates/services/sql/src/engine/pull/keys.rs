@@ -226,10 +226,8 @@ fn text_range(bounds: &Bounds) -> KeySpan {
 /// The bytes of negative numbers come after those of the others.
 fn number_ranges(bounds: &Bounds, (min, max): (i64, i64), width: usize) -> Vec<KeySpan> {
     let number = |bound: &Option<Value>| bound.as_ref().and_then(Value::as_i64);
-    let (from, to) = (
-        number(&bounds.at_least).unwrap_or(min),
-        number(&bounds.at_most).unwrap_or(max),
-    );
+    let from = number(&bounds.at_least).unwrap_or(min);
+    let to = number(&bounds.at_most).unwrap_or(max);
     let bytes = |number: i64| Bytes::copy_from_slice(&number.to_be_bytes()[8 - width..]);
     let halves = [(from.max(0), to), (from, to.min(-1))]
         .into_iter()

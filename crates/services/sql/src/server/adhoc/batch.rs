@@ -42,7 +42,8 @@ impl Batch {
 }
 
 fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
-    let (at, base_offset) = (batch.at.clone(), batch.batch().base_offset.0);
+    let at = batch.at.clone();
+    let base_offset = batch.batch().base_offset.0;
     let damaged = move |error| {
         Error::new(
             codes::SYSTEM_ERROR,
@@ -55,10 +56,8 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
         .transpose()
         .map_err(failed)?
         .map_or(end, |record| record.offset.0);
-    let (records, mut cursor) = (
-        batch.batch().records(0).map_err(&damaged)?,
-        Default::default(),
-    );
+    let records = batch.batch().records(0).map_err(&damaged)?;
+    let mut cursor = Default::default();
     Ok(Box::new(move |into| {
         loop {
             match records.next_at(&mut cursor) {

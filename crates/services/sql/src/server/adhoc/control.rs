@@ -75,11 +75,9 @@ impl Control {
         has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     ) -> Arc<Self> {
         let (is_canceled, stop_reason, turn, skipped) = Default::default();
-        let (runtime, timers, turns) = (
-            Handle::current(),
-            Mutex::new(Timers::start(None)),
-            Arc::clone(&server.0.adhoc.turns),
-        );
+        let runtime = Handle::current();
+        let timers = Mutex::new(Timers::start(None));
+        let turns = Arc::clone(&server.0.adhoc.turns);
         Arc::new(Self {
             runtime,
             is_canceled,
@@ -134,7 +132,8 @@ impl Control {
         if self.is_canceled.swap(false, Relaxed) {
             return canceled("user request");
         }
-        let (now, mut timers) = (Instant::now(), self.timers.lock());
+        let now = Instant::now();
+        let mut timers = self.timers.lock();
         if timers
             .timeout
             .is_some_and(|timeout| now - timers.start >= timeout)
@@ -165,7 +164,8 @@ impl Control {
         future: impl Future<Output = T>,
         check: &dyn Fn() -> Result<Duration>,
     ) -> Result<T> {
-        let (mut future, waker) = (pin!(future), WAKER.with(Waker::clone));
+        let mut future = pin!(future);
+        let waker = WAKER.with(Waker::clone);
         loop {
             if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return Ok(result);

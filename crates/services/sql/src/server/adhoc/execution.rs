@@ -81,7 +81,8 @@ impl Execution {
 
     /// Fails if the query must end. Otherwise returns how long it has run.
     fn check(&self) -> Result<Duration> {
-        let (elapsed, timeout) = (self.control.check()?, self.server.0.adhoc.timeout);
+        let elapsed = self.control.check()?;
+        let timeout = self.server.0.adhoc.timeout;
         if elapsed >= timeout {
             let message = format!(
                 "the query has run for {} ms, which is the limit of {TIMEOUT}",
@@ -179,7 +180,8 @@ impl Execution {
     }
 
     async fn admit(&self, tables: &[Arc<SourceTable>]) -> Result<Admission, Failure> {
-        let (server, mut ends) = (&self.server, BTreeMap::new());
+        let server = &self.server;
+        let mut ends = BTreeMap::new();
         server
             .require(tables.iter().flat_map(|table| table.rights(Read)).collect())
             .await?;

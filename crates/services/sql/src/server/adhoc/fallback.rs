@@ -94,8 +94,8 @@ impl Server {
                     format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
                 )
             })?;
-        let ((sender, items), (started, start)) =
-            (mpsc::channel(MAX_BUFFERED_ROWS), oneshot::channel());
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
+        let (started, start) = oneshot::channel();
         let watched = sender.downgrade();
         let control = Control::new(
             self,
@@ -175,10 +175,8 @@ impl HttpQuery {
         if let Purpose::Check(engine) = purpose {
             execution.engine = engine;
         }
-        let (user, now_micros) = (
-            self.server.user_name(),
-            self.server.now().saturating_mul(1000),
-        );
+        let user = self.server.user_name();
+        let now_micros = self.server.now().saturating_mul(1000);
         let process_id = (random_seed() >> 33) as i32;
         let state = Arc::new(SessionState::new(
             user.as_deref().unwrap_or(DATABASE),
@@ -246,7 +244,8 @@ impl HttpQuery {
 
 /// Refuses a time that the response would show as NULL.
 fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Value> {
-    let (cell, kind) = (value.to_sql(column.kind, zone), column.kind);
+    let cell = value.to_sql(column.kind, zone);
+    let kind = column.kind;
     if kind.element().unwrap_or(kind).category() == 'D'
         && write(&mut String::new(), &cell, &kind.to_sql(-1), Dates::Text).is_err()
     {

@@ -20,9 +20,8 @@ fn conditions<'a>(
 
 pub(super) fn key_filter(table: &SourceTable, constraints: &[Constraint]) -> KeyFilter {
     KeyFilter::of_columns(&table.source, &|column| {
-        let (mut key, convert) = (KeyCondition::default(), |value| {
-            key_value(value, &column.kind)
-        });
+        let mut key = KeyCondition::default();
+        let convert = |value| key_value(value, &column.kind);
         for condition in conditions(table, constraints, &column.name) {
             match condition {
                 Condition::In(values) => key.one_of = values.iter().map(convert).collect(),
@@ -104,7 +103,8 @@ fn range(conditions: &mut dyn Iterator<Item = &Condition>) -> RangeInclusive<i64
             value.as_int()
         }
     };
-    let (mut min, mut max) = (0, i64::MAX);
+    let mut min = 0;
+    let mut max = i64::MAX;
     for condition in conditions {
         match condition {
             Condition::In(values) => {

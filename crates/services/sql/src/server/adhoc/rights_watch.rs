@@ -24,7 +24,8 @@ impl RightsWatch {
     pub(in crate::server) fn start(server: &Server) -> Self {
         Self((!server.1.is_unrestricted()).then(|| {
             let denial = Arc::new(OnceLock::new());
-            let (caller, found) = (server.1.clone(), Arc::clone(&denial));
+            let caller = server.1.clone();
+            let found = Arc::clone(&denial);
             let watch = Box::pin(async move { drop(found.set(caller.revoked().await)) });
             (server.0.adhoc.rights_watches.start(watch), denial)
         }))
@@ -100,9 +101,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_task_ends_on_time_unless_it_is_dropped() {
-        let (tasks, time) = (DelayedTasks::default(), Duration::from_secs(10));
+        let tasks = DelayedTasks::default();
+        let time = Duration::from_secs(10);
         for (kept_seconds, expected) in [(20, Some(time)), (0, None), (5, None), (20, Some(time))] {
-            let (began, ended) = (Instant::now(), Arc::new(OnceLock::new()));
+            let began = Instant::now();
+            let ended = Arc::new(OnceLock::new());
             let end = Arc::clone(&ended);
             let task = tasks.start(Box::pin(async move {
                 sleep(time).await;

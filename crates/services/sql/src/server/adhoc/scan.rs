@@ -94,14 +94,13 @@ impl RecordScan {
         };
         let registry_wait = RegistryWait::new(may_wait, drop);
         let scanner = scanner(&table, &request.columns, &execution, &registry_wait)?;
-        let (input, mut buffer) = (
-            open_input(&table, request, &execution)?,
-            Reservation::default(),
-        );
+        let input = open_input(&table, request, &execution)?;
+        let mut buffer = Reservation::default();
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
         }
-        let (columns, batch) = (request.columns.clone(), Batch::empty());
+        let columns = request.columns.clone();
+        let batch = Batch::empty();
         Ok(Self {
             execution,
             table,
@@ -237,10 +236,8 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
         source,
     ) = (execution, &table.source);
     if source.kind == SourceKind::Table {
-        let (keys, caller) = (
-            key_filter(table, &request.constraints),
-            server.caller_for_peers(),
-        );
+        let keys = key_filter(table, &request.constraints);
+        let caller = server.caller_for_peers();
         if !keys.is_lookup() {
             execution.require_setting("ksql.query.pull.table.scan.enabled")?;
         }
@@ -268,10 +265,8 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
             cluster.read(vec![source.topic.clone()], StartAt::Beginning),
         ));
     };
-    let (ends, bounds) = (
-        execution.ends(&source.topic),
-        StreamBounds::new(table, &request.constraints),
-    );
+    let ends = execution.ends(&source.topic);
+    let bounds = StreamBounds::new(table, &request.constraints);
     execution.wait(pin!(async {
         Ok(Input::Topic(Box::new(
             TopicRead::open(client, ends, &bounds, request.limit).await?,
@@ -307,7 +302,8 @@ impl Scan for RecordScan {
             if self.uncounted_bytes >= CHECK_BYTES {
                 self.check_limits()?;
             }
-            let (partition, offset) = (self.batch.partition, record.offset);
+            let partition = self.batch.partition;
+            let offset = record.offset;
             match self.scanner.read(partition, record) {
                 Ok(Some(values)) => {
                     for column in &self.columns {

@@ -25,7 +25,8 @@ pub(in crate::server) struct Sessions(Mutex<Vec<Weak<SessionEntry>>>);
 
 impl Sessions {
     pub(in crate::server) fn add(&self, entry: SessionEntry) -> Arc<SessionEntry> {
-        let (entry, mut all) = (Arc::new(entry), self.0.lock());
+        let entry = Arc::new(entry);
+        let mut all = self.0.lock();
         all.retain(|it| it.strong_count() > 0);
         all.push(Arc::downgrade(&entry));
         entry
@@ -38,7 +39,8 @@ impl Sessions {
 
 impl Server {
     pub(super) async fn visible_sessions(&self) -> Result<Vec<Arc<SessionState>>, Failure> {
-        let (sees_all, own) = (self.is_administrator().await?, self.1.principal());
+        let sees_all = self.is_administrator().await?;
+        let own = self.1.principal();
         let all = self.0.adhoc.sessions.all();
         Ok(all
             .iter()

@@ -56,7 +56,8 @@ pub(super) type SourceTables = BTreeMap<String, Arc<SourceTable>>;
 
 impl SourceTable {
     fn new(name: &str, oid: u32, source: &Arc<Source>) -> Self {
-        let (is_table, declared) = (source.kind == SourceKind::Table, source.schema.0.len());
+        let is_table = source.kind == SourceKind::Table;
+        let declared = source.schema.0.len();
         let mut names: Vec<&str> = source.schema.0.iter().map(|column| &*column.name).collect();
         names.extend(
             WINDOW_BOUNDS
@@ -73,16 +74,16 @@ impl SourceTable {
                 .take(if is_table { 1 } else { 3 }),
         );
         let processing = source.schema.processing(source.window.is_some()).fields();
-        let (mut fields, mut columns, mut key) = (Vec::new(), Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut columns = Vec::new();
+        let mut key = Vec::new();
         for (number, (name, shown)) in names.iter().zip(folded_names(&names)).enumerate() {
             let index = processing
                 .iter()
                 .position(|it| it.name == *name)
                 .expect("a record has all these columns");
-            let (kind, is_time) = (
-                processing[index].kind.clone(),
-                (declared..=visible).contains(&number),
-            );
+            let kind = processing[index].kind.clone();
+            let is_time = (declared..=visible).contains(&number);
             let column = column_of(&shown, if is_time { &SqlType::Timestamp } else { &kind });
             columns.push(Column {
                 is_hidden: number >= visible,
@@ -234,7 +235,8 @@ impl TableCache {
                 .map(|source| &*source.name)
                 .collect();
             names.extend(engine.catalogue().views().map(|(name, _)| name));
-            let (mut tables, mut oids) = (SourceTables::new(), BTreeSet::new());
+            let mut tables = SourceTables::new();
+            let mut oids = BTreeSet::new();
             for (name, shown) in names.iter().zip(folded_names(&names)) {
                 let oid = (0..)
                     .map(|attempt| table_oid(name, attempt))
@@ -258,10 +260,8 @@ impl Server {
         &self,
         name: &str,
     ) -> Result<Option<Arc<SourceTable>>, Failure> {
-        let (topics, cache) = (
-            self.0.parts.cluster.topics().await?,
-            &self.0.adhoc.tables.topics,
-        );
+        let topics = self.0.parts.cluster.topics().await?;
+        let cache = &self.0.adhoc.tables.topics;
         let topic =
             topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
         let Some(topic) = topic else { return Ok(None) };

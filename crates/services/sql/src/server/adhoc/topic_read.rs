@@ -59,7 +59,8 @@ impl TopicRead {
         bounds: &StreamBounds,
         limit: Option<u64>,
     ) -> Result<Self, ClusterError> {
-        let (first, mut ends) = (*bounds.offsets.start(), topic.offsets.clone());
+        let first = *bounds.offsets.start();
+        let mut ends = topic.offsets.clone();
         ends.retain(|at, end| {
             *end = bounds.offsets.end().saturating_add(1).min(*end);
             first < *end && bounds.has_partition(at.partition)
@@ -78,10 +79,8 @@ impl TopicRead {
             max_bytes: (buffer_bytes / 2) as i32,
             ..Config::default()
         };
-        let (mut consumer, start) = (
-            Consumer::new(client, config),
-            bounds.min_time_ms.map_or(Start::Earliest, Start::Timestamp),
-        );
+        let mut consumer = Consumer::new(client, config);
+        let start = bounds.min_time_ms.map_or(Start::Earliest, Start::Timestamp);
         consumer
             .assign(
                 &Vec::from_iter(ends.keys().map(|at| (at.clone(), start))),

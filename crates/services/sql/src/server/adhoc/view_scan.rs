@@ -33,7 +33,8 @@ pub(super) struct ViewScan {
 
 impl ViewScan {
     pub(super) fn open(table: Arc<SourceTable>, execution: Arc<Execution>) -> Result<Self> {
-        let (server, text) = (&execution.server, select_all(&table.source.name));
+        let server = &execution.server;
+        let text = select_all(&table.source.name);
         let slot = InlineSlot::default();
         let rows = execution.wait(pin!(server.select_completely(
             &text,

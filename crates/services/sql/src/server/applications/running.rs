@@ -147,8 +147,10 @@ impl RunningQuery {
         if let Some(earlier) = earlier {
             let _ = earlier.await;
         }
-        let (mut backoff, mut takeover) = (INITIAL_BACKOFF, Takeover::default());
-        let (admin, mut changed) = (Admin::new(&self.shared.cluster), None);
+        let mut backoff = INITIAL_BACKOFF;
+        let mut takeover = Takeover::default();
+        let admin = Admin::new(&self.shared.cluster);
+        let mut changed = None;
         loop {
             let target = *targets.borrow_and_update();
             match target {
@@ -213,13 +215,12 @@ impl RunningQuery {
         takeover: &mut Takeover,
     ) -> Result<(), String> {
         self.set_phase(Phase::Starting);
-        let (_published, may_wait) = (Published(self), MayWait(Arc::new(true.into())));
+        let _published = Published(self);
+        let may_wait = MayWait(Arc::new(true.into()));
         let wait = {
-            let (may_wait, shared, id) = (
-                Arc::clone(&may_wait.0),
-                Arc::clone(&self.shared),
-                self.plan.query_id.clone(),
-            );
+            let may_wait = Arc::clone(&may_wait.0);
+            let shared = Arc::clone(&self.shared);
+            let id = self.plan.query_id.clone();
             let targets = targets.clone();
             let is_wanted = move |_| {
                 may_wait.load(Ordering::Relaxed)
@@ -309,15 +310,11 @@ impl RunningQuery {
         wait: &Arc<RegistryWait>,
         takeover: &mut Takeover,
     ) -> Result<(Application, Instance), String> {
-        let (shared, plan, query_id) = (
-            &self.shared,
-            &self.plan.physical_plan,
-            self.plan.query_id.clone(),
-        );
-        let (admin, id) = (
-            Admin::new(&shared.cluster),
-            format!("{}{query_id}", shared.prefix),
-        );
+        let shared = &self.shared;
+        let plan = &self.plan.physical_plan;
+        let query_id = self.plan.query_id.clone();
+        let admin = Admin::new(&shared.cluster);
+        let id = format!("{}{query_id}", shared.prefix);
         let prepared = takeover
             .prepare(
                 &admin,
@@ -406,10 +403,8 @@ impl RunningQuery {
         let application = Application::start_with(&topology, settings)
             .await
             .map_err(|error| explain(&error))?;
-        let (handle, parts) = (
-            application.handle(),
-            topology.subtopologies(&application_id),
-        );
+        let handle = application.handle();
+        let parts = topology.subtopologies(&application_id);
         Ok((
             application,
             Instance {

@@ -243,10 +243,8 @@ fn common_type(one: SqlType, other: SqlType) -> SqlType {
                 scale: other_scale,
             },
         ) => {
-            let (whole, scale) = (
-                (precision - scale).max(other_precision - other_scale),
-                scale.max(other_scale),
-            );
+            let whole = (precision - scale).max(other_precision - other_scale);
+            let scale = scale.max(other_scale);
             SqlType::Decimal {
                 precision: whole + scale,
                 scale,

@@ -20,7 +20,8 @@ pub(super) fn of(
     sample: &[InputRecord],
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<String, Error> {
-    let (mut columns, mut properties) = (Vec::new(), format!("KAFKA_TOPIC='{topic}'"));
+    let mut columns = Vec::new();
+    let mut properties = format!("KAFKA_TOPIC='{topic}'");
     for (part, is_key) in [("KEY", true), ("VALUE", false)] {
         let parts = sample.iter().filter_map(|it| {
             if is_key {

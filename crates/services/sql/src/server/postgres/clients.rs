@@ -155,8 +155,10 @@ fn count_sessions(all: &[Client]) -> usize {
 impl Registration {
     /// Counts the connection as a session, unless there are too many.
     pub(super) fn admit(&self, principal: Option<String>) -> Result<()> {
-        let (engine, mut all) = (self.clients.server.engine(), self.clients.all.lock());
-        let (has_login, phase) = (principal.is_some(), Phase::Session { principal });
+        let engine = self.clients.server.engine();
+        let mut all = self.clients.all.lock();
+        let has_login = principal.is_some();
+        let phase = Phase::Session { principal };
         let of_user = all
             .iter()
             .filter(|client| has_login && client.phase == phase)

@@ -93,10 +93,8 @@ impl ServerBackend {
         connection: &mut Connection,
         buffer: &mut [u8],
     ) -> io::Result<usize> {
-        let (since, timeout) = (
-            Instant::now(),
-            connection.has_open_work().then_some(IDLE_CHECK_INTERVAL),
-        );
+        let since = Instant::now();
+        let timeout = connection.has_open_work().then_some(IDLE_CHECK_INTERVAL);
         loop {
             if let length @ 1.. = self.transport.receive(buffer, timeout)? {
                 return Ok(length);

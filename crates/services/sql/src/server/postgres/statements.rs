@@ -50,7 +50,8 @@ impl EngineCall<'_> {
         if matches!(statement, Statement::Query(_) | Statement::Print(_)) {
             return self.subscribe(&text, &statement);
         }
-        let (server, mut session) = (&self.server, Session::clone(self.session));
+        let server = &self.server;
+        let mut session = Session::clone(self.session);
         server.1.describe_change(text::without_literals(&text));
         let outcome = self
             .control
@@ -166,7 +167,8 @@ impl EngineCall<'_> {
 
     /// Returns the columns of a push query, and whether its result is a table.
     fn plan(&self, text: &str, query: &Query) -> Result<(Schema, bool)> {
-        let (server, session) = (&self.server, &**self.session);
+        let server = &self.server;
+        let session = &**self.session;
         let engine = self.wait(Box::pin(async {
             server.provide_log_stream(text).await?;
             let mut engine = server.engine();

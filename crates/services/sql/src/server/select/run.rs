@@ -135,7 +135,8 @@ impl Run {
 
     /// Reads for ever. With caches, it sends one row for a key at each commit.
     async fn push(&mut self, mut reader: Reader) -> Result<(), Stop> {
-        let (mut is_history, mut due) = (true, None);
+        let mut is_history = true;
+        let mut due = None;
         loop {
             let read = match due {
                 Some(due) if due <= Instant::now() => None,

@@ -45,7 +45,8 @@ impl Server {
         session: &Session,
         caller: &Caller,
     ) -> Result<Rows, Failure> {
-        let (engine, mut inferred) = (self.engine(), None);
+        let engine = self.engine();
+        let mut inferred = None;
         if !crate::server::inference::unknown_sources(query, &engine).is_empty() {
             inferred = Box::pin(self.with_topics(piece, query, session)).await?;
         }
@@ -74,10 +75,8 @@ impl Server {
         };
         let permit = self.admit(activity).await?;
         let timing = (!is_push).then(|| self.0.metrics.time_pull_query());
-        let (id, (sender, items)) = (
-            self.new_id(kind, &query.first_source()),
-            mpsc::channel(MAX_BUFFERED_ROWS),
-        );
+        let id = self.new_id(kind, &query.first_source());
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let mut schema = selection.schema.clone();
         schema.0.truncate(
             schema
@@ -92,7 +91,8 @@ impl Server {
             selection.plan.physical_plan.topics(),
         );
         let wait = self.registry_wait(&id, is_push, &sender);
-        let (host, settings) = (observer.host(&wait), engine.settings_for(session).0);
+        let host = observer.host(&wait);
+        let settings = engine.settings_for(session).0;
         let errors = observer.policy(
             &wait,
             FailurePolicy::new(&settings, &selection.plan.physical_plan),
@@ -150,8 +150,10 @@ impl Server {
                     .await?
             }
         };
-        let (scope, last) = (selection.scope, sender.clone());
-        let (is_inferred, needs_final_item) = (inferred.is_some(), caller.needs_final_item);
+        let scope = selection.scope;
+        let last = sender.clone();
+        let is_inferred = inferred.is_some();
+        let needs_final_item = caller.needs_final_item;
         let inline = caller
             .inline
             .as_ref()
@@ -215,11 +217,9 @@ impl Server {
         is_push: bool,
         sender: &mpsc::Sender<Item>,
     ) -> Arc<RegistryWait> {
-        let (sender, selects, id) = (
-            sender.downgrade(),
-            self.0.selects.clone(),
-            Arc::<str>::from(id),
-        );
+        let sender = sender.downgrade();
+        let selects = self.0.selects.clone();
+        let id = Arc::<str>::from(id);
         let query = Arc::clone(&id);
         let may_wait = move |waited: Duration| {
             let is_open = is_push && selects.0.lock().contains_key(&*id);
@@ -248,7 +248,8 @@ impl Server {
     ) -> Result<Run, Failure> {
         let plan = &selection.plan;
         let invalid = |error: Error| Failure::bad_request(error.message);
-        let (host, produced) = (Arc::clone(host), Produced::default());
+        let host = Arc::clone(host);
+        let produced = Produced::default();
         if selection.scope == Scope::Latest
             && let Some(projection) =
                 Projection::new(&plan.physical_plan, &host).map_err(invalid)?
@@ -278,7 +279,8 @@ impl Server {
                 Scope::Latest => has_state,
             };
         let take = {
-            let (produced, memory) = (Arc::clone(&produced), Arc::clone(&results.memory));
+            let produced = Arc::clone(&produced);
+            let memory = Arc::clone(&results.memory);
             move |key: &dyn std::fmt::Debug, row| {
                 let key = keeps_latest.then(|| format!("{key:?}"));
                 produced.lock().push(key, row, &memory);
@@ -297,13 +299,11 @@ impl Server {
             Arc::new(take),
         )
         .map_err(invalid)?;
-        let (mut inputs, mut state) = (
-            Inputs {
-                partitions: 1,
-                have_plain_keys: true,
-            },
-            None,
-        );
+        let mut inputs = Inputs {
+            partitions: 1,
+            have_plain_keys: true,
+        };
+        let mut state = None;
         if has_state {
             let topics = self.0.parts.cluster.topics().await?;
             for source in plan

@@ -183,7 +183,8 @@ async fn read(admin: &Admin, layout: &Layout, topics: BTreeSet<&str>) -> Result<
     let mut consumer = Consumer::new(admin.cluster(), config);
     let read = async {
         consumer.assign(&partitions, End::Latest).await?;
-        let (mut samples, mut has_value) = (Vec::new(), BTreeSet::new());
+        let mut samples = Vec::new();
+        let mut has_value = BTreeSet::new();
         while let Some(record) = consumer.next().await? {
             let Some(key) = &record.key else { continue };
             let value = record.value.as_ref();
@@ -191,10 +192,8 @@ async fn read(admin: &Admin, layout: &Layout, topics: BTreeSet<&str>) -> Result<
                 has_value.insert(Arc::clone(&record.at.topic)) || it.len() <= MAX_VALUE_BYTES
             });
             // The bytes of a record keep its whole fetch in memory.
-            let (key, value) = (
-                Bytes::copy_from_slice(key),
-                value.map(|value| Bytes::copy_from_slice(value)),
-            );
+            let key = Bytes::copy_from_slice(key);
+            let value = value.map(|value| Bytes::copy_from_slice(value));
             samples.push(Sample {
                 at: record.at,
                 key,

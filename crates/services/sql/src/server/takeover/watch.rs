@@ -70,7 +70,9 @@ impl KeyWatch {
             let Some(batch) = consumer.poll(timeout).await? else {
                 continue;
             };
-            let (at, checks, mut keys) = (batch.at.clone(), Arc::clone(&self.checks), Vec::new());
+            let at = batch.at.clone();
+            let checks = Arc::clone(&self.checks);
+            let mut keys = Vec::new();
             let mut next = None;
             for record in batch.into_records() {
                 let record = record?;

@@ -61,7 +61,8 @@ impl Node {
         statements: Option<&str>,
         registry: Option<Arc<dyn Registry>>,
     ) -> Self {
-        let (runtime, state) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let runtime = Runtime::new().unwrap();
+        let state = tempfile::tempdir().unwrap();
         let directory = format!("ksql.streams.state.dir={}", state.path().display());
         let settings = [
             "ksql.streams.commit.interval.ms=100",
@@ -126,12 +127,12 @@ impl Node {
         records: impl IntoIterator<Item = (Option<i32>, i64, String, String)>,
     ) {
         self.block_on(async {
-            let (producer, mut deliveries) = (
-                client::Producer::new(&self.cluster, client::producer::Config::default()),
-                Vec::new(),
-            );
+            let producer =
+                client::Producer::new(&self.cluster, client::producer::Config::default());
+            let mut deliveries = Vec::new();
             for (partition, time, key, value) in records {
-                let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+                let key = Some(key.as_bytes());
+                let value = Some(value.as_bytes());
                 let record = client::producer::Record {
                     topic,
                     partition,
@@ -300,7 +301,8 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
         (Some(with_state), 6),
     ]
     .map(|(statements, requests)| {
-        let (proxy, (sender, attempts)) = (Proxy::start(first.address()), mpsc::channel());
+        let proxy = Proxy::start(first.address());
+        let (sender, attempts) = mpsc::channel();
         proxy.set_rule(move |exchange| {
             if exchange.key == client::protocol::ApiKey::CreateTopics {
                 let _ = sender.send(());

@@ -113,7 +113,8 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
     node.must(&counts("fast").replace("CREATE", "CREATE OR REPLACE"));
     node.must(&COUNTS.replace("CREATE", "CREATE OR REPLACE"));
     node.must("SET 'processing.guarantee'='exactly_once_v2'; CREATE STREAM exact AS SELECT * FROM orders;");
-    let (exactly_once, at_least_once) = (Some("exactly_once_v2"), Some("at_least_once"));
+    let exactly_once = Some("exactly_once_v2");
+    let at_least_once = Some("at_least_once");
     for (name, expected) in [
         ("COUNTS", exactly_once),
         ("COPY", exactly_once),
@@ -174,11 +175,10 @@ fn no_query_reads_aborted_records() {
             .await
             .unwrap();
         for city in ["aborted", "Bern", "aborted"] {
-            let (transaction, value) = (
-                producer.begin().await.unwrap(),
-                json!({ "city": city }).to_string(),
-            );
-            let (key, value) = (Some(&[0, 0, 0, 1][..]), Some(value.as_bytes()));
+            let transaction = producer.begin().await.unwrap();
+            let value = json!({ "city": city }).to_string();
+            let key = Some(&[0, 0, 0, 1][..]);
+            let value = Some(value.as_bytes());
             let record = producer::Record {
                 topic: "orders",
                 key,
@@ -260,11 +260,10 @@ fn of_two_servers_that_create_the_same_stream_one_is_refused() {
 #[test]
 fn a_command_whose_commit_is_fenced_after_it_succeeded_is_written_once() {
     let broker = broker();
-    let (proxy, has_committed) = (
-        Proxy::start(broker.address()),
-        Arc::new(AtomicBool::new(false)),
-    );
-    let (node, direct) = (Node::with(proxy.address(), &[], None), Node::start(&broker));
+    let proxy = Proxy::start(broker.address());
+    let has_committed = Arc::new(AtomicBool::new(false));
+    let node = Node::with(proxy.address(), &[], None);
+    let direct = Node::start(&broker);
     let seen = Arc::clone(&has_committed);
     proxy.set_rule(move |exchange| match exchange.key {
         ApiKey::EndTxn if !seen.swap(true, SeqCst) => Fate::LoseAnswer,

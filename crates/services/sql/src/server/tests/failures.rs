@@ -75,7 +75,8 @@ impl Node {
 
 #[test]
 fn queries_wait_for_the_registry_and_lose_nothing() {
-    let (broker, registry) = (quick_broker(), Arc::new(Flaky::default()));
+    let broker = quick_broker();
+    let registry = Arc::new(Flaky::default());
     let node = Node::with_registry(&broker, registry.clone());
     node.must(
         "CREATE STREAM events (ms BIGINT) WITH (kafka_topic='events', partitions=3, value_format='AVRO', timestamp='ms');
@@ -163,7 +164,8 @@ fn rows_that_fail_are_in_the_processing_log_and_are_counted() {
     let describe = |name: &str| {
         node.execute(&format!("DESCRIBE {name} EXTENDED;")).unwrap()[0]["sourceDescription"].clone()
     };
-    let (numbers, tenths) = (describe("numbers"), describe("tenths"));
+    let numbers = describe("numbers");
+    let tenths = describe("tenths");
     for (text, expected) in [
         (
             &numbers["statistics"],
@@ -347,7 +349,8 @@ fn late_and_unreadable_records_are_counted_and_kept_or_stop_the_query() {
 
 #[test]
 fn a_schema_that_an_internal_subject_rejects_stops_no_query() {
-    let (broker, registry) = (quick_broker(), Arc::new(Flaky::default()));
+    let broker = quick_broker();
+    let registry = Arc::new(Flaky::default());
     let node = Node::with_registry(&broker, registry);
     node.must(
         "CREATE STREAM o (k STRING KEY, item STRING) WITH (kafka_topic='o', partitions=1, value_format='PROTOBUF');
@@ -364,7 +367,8 @@ fn a_schema_that_an_internal_subject_rejects_stops_no_query() {
 
 #[test]
 fn a_query_writes_with_the_schema_of_a_strict_subject() {
-    let (broker, registry) = (quick_broker(), Arc::new(Flaky::default()));
+    let broker = quick_broker();
+    let registry = Arc::new(Flaky::default());
     let node = Node::with_registry(&broker, registry.clone());
     node.must(&format!(
         "{ORDERS} INSERT INTO orders VALUES (1, 'Bern', 1);"
@@ -397,7 +401,8 @@ fn a_query_writes_with_the_schema_of_a_strict_subject() {
 
 #[test]
 fn records_are_not_decoded_on_the_threads_of_the_http_port() {
-    let (broker, registry) = (quick_broker(), Arc::new(Flaky::default()));
+    let broker = quick_broker();
+    let registry = Arc::new(Flaky::default());
     let node = Node::with_registry(&broker, registry.clone());
     node.must("CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');");
     node.must("INSERT INTO s VALUES (1);");

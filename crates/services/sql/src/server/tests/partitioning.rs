@@ -34,7 +34,8 @@ impl Node {
                 },
             );
             for (key, value) in records {
-                let (key, value) = (Some(key.as_ref()), Some(value.as_ref()));
+                let key = Some(key.as_ref());
+                let value = Some(value.as_ref());
                 let record = producer::Record {
                     topic,
                     partition: None,

@@ -162,7 +162,8 @@ impl Follower {
             table.storage.remove(&table.namespace);
             namespace()
         };
-        let (topic, checked) = (&table.source.topic, Instant::now());
+        let topic = &table.source.topic;
+        let checked = Instant::now();
         let Some(client) = table.cluster.client() else {
             let input = Input::Replay(table.cluster.replay(topic).await?);
             let rows = Rows::new(
@@ -268,7 +269,8 @@ impl Follower {
                 return outcome.and_then(|()| rows.save());
             }
         };
-        let (began_ms, is_due) = (now_ms(), checked.elapsed() >= CHECK_INTERVAL);
+        let began_ms = now_ms();
+        let is_due = checked.elapsed() >= CHECK_INTERVAL;
         if is_due {
             *checked = Instant::now();
             let (topic_id, present) = partitions_of(client, &table.source.topic).await?;
@@ -278,7 +280,8 @@ impl Follower {
             rows.view.starts = list(client, partitions, OffsetSpec::Earliest).await?.into();
         }
         let mut ends = list(client, partitions, OffsetSpec::Latest).await?;
-        let (mut has_read, mut asked) = (false, Instant::now());
+        let mut has_read = false;
+        let mut asked = Instant::now();
         while rows
             .checkpoint
             .positions
@@ -448,7 +451,8 @@ impl Rows {
         let row = record
             .filter(|record| record.value.is_some())
             .map(|record| {
-                let (offset, key) = (record.offset, record.key.clone());
+                let offset = record.offset;
+                let key = record.key.clone();
                 layout::write_row(
                     partition,
                     &InputRecord {
@@ -490,7 +494,8 @@ fn report(table: &Table, received: &TopicRecord, error: RecordError) {
         _ => Problem::Processing,
     };
     let partition = TopicPartition::new(Arc::clone(&received.topic), received.partition);
-    let (kind, record) = (ErrorKind::Deserialize, Some(&received.record));
+    let kind = ErrorKind::Deserialize;
+    let record = Some(&received.record);
     let failed = FailedRecord {
         kind,
         node: "view",

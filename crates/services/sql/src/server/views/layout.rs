@@ -79,8 +79,11 @@ pub(super) fn read_row(mut bytes: Bytes) -> Option<(i32, InputRecord)> {
         (length <= bytes.len()).then(|| Some(bytes.split_to(length)))
     }
     let partition = bytes.try_get_i32().ok()?;
-    let (offset, timestamp) = (bytes.try_get_i64().ok()?, bytes.try_get_i64().ok()?);
-    let (key, value, mut headers) = (take(&mut bytes)?, take(&mut bytes)?, Vec::new());
+    let offset = bytes.try_get_i64().ok()?;
+    let timestamp = bytes.try_get_i64().ok()?;
+    let key = take(&mut bytes)?;
+    let value = take(&mut bytes)?;
+    let mut headers = Vec::new();
     while !bytes.is_empty() {
         headers.push((
             String::from_utf8(take(&mut bytes)??.to_vec()).ok()?,

@@ -21,10 +21,8 @@ fn check_insert(
     bench.must(&format!(
         "INSERT INTO a (ROWTIME, k, g, v) VALUES ({time}, {key}, 1, {value});"
     ));
-    let (found, halves) = (
-        bench.last_value("T"),
-        BTreeSet::from_iter(all.iter().map(|value| value / 2)),
-    );
+    let found = bench.last_value("T");
+    let halves = BTreeSet::from_iter(all.iter().map(|value| value / 2));
     assert_eq!(
         [&found["N"], &found["HALVES"]],
         [all.len(), halves.len()],
@@ -35,7 +33,8 @@ fn check_insert(
 #[test]
 fn a_table_takes_its_values_away_again() {
     for format in ["JSON", "AVRO", "PROTOBUF", "PROTOBUF_NOSR"] {
-        let (mut bench, mut rows) = (bench("TABLE", "PRIMARY KEY", format, ""), BTreeMap::new());
+        let mut bench = bench("TABLE", "PRIMARY KEY", format, "");
+        let mut rows = BTreeMap::new();
         for time in 0..300 {
             let value = if time < 200 { time * 7 % 83 } else { 1 };
             rows.insert(time % 100, value);

@@ -117,11 +117,9 @@ fn what_would_spoil_the_state_is_refused() {
             "further columns",
         ),
     ] {
-        let (sources, old, new) = (
-            sources("PROTOBUF_NOSR"),
-            query.replace('#', old),
-            query.replace('#', new),
-        );
+        let sources = sources("PROTOBUF_NOSR");
+        let old = query.replace('#', old);
+        let new = query.replace('#', new);
         check(&format!(
             "--@expected.message: {message}\n{sources} CREATE {old}; {between} CREATE OR REPLACE {new};"
         ));

@@ -134,10 +134,8 @@ fn finer_times_become_milliseconds() {
 
 #[test]
 fn the_last_entry_of_a_key_wins() {
-    let (query, expected) = (
-        ("(m MAP<STRING, INT>)", "MAP_VALUES(m) AS v"),
-        json!({ "V": [2] }),
-    );
+    let query = ("(m MAP<STRING, INT>)", "MAP_VALUES(m) AS v");
+    let expected = json!({ "V": [2] });
     check_read("JSON", &[], query, br#"{"m":{"a":1,"a":2}}"#, &expected);
     check_read(
         "PROTOBUF_NOSR",

@@ -96,7 +96,9 @@ fn passes_on_bench(
         ..
     }: &Case,
 ) -> bool {
-    let (name, statements, json) = (name.clone(), statements.clone(), json.clone());
+    let name = name.clone();
+    let statements = statements.clone();
+    let json = json.clone();
     // No producer can write a negative time.
     let has_times = list(&json["inputs"])
         .iter()
@@ -136,10 +138,8 @@ fn run(case: &Case) -> Result<(), String> {
     ];
     settings.extend(own.map(|(name, value)| (format!("ksql.streams.{name}"), value.to_owned())));
     let broker = broker();
-    let (client, server) = (
-        Client::connect(&broker),
-        LiveServer::start(&broker, Some(bench.registry()), settings)?,
-    );
+    let client = Client::connect(&broker);
+    let server = LiveServer::start(&broker, Some(bench.registry()), settings)?;
 
     let has_one_task = NEEDS_ONE_TASK
         .iter()
@@ -151,7 +151,8 @@ fn run(case: &Case) -> Result<(), String> {
             .and_then(|it| it["partitions"].as_i64());
         given.map_or(if has_one_task { 1 } else { 4 }, |count| count as i32)
     };
-    let (mut session, mut queries) = (Session::default(), Queries::new());
+    let mut session = Session::default();
+    let mut queries = Queries::new();
     for parsed in text::parse(&case.text()).map_err(|error| error.to_string())? {
         bench.run(&parsed).map_err(|error| error.to_string())?;
         if let Statement::CreateSource(create) = &parsed.statement

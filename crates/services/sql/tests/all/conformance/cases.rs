@@ -51,7 +51,9 @@ pub(crate) fn judge(list: &str, cases: &[Case], run: impl Fn(&Case) -> Outcome) 
         .filter(|line| !line.starts_with('#'))
         .filter_map(|line| line.split_once(": ").map(|(case, _)| case))
         .collect();
-    let (mut passing, mut out_of_reach, mut failing) = (0, BTreeMap::new(), BTreeMap::new());
+    let mut passing = 0;
+    let mut out_of_reach = BTreeMap::new();
+    let mut failing = BTreeMap::new();
     for case in cases {
         match run(case) {
             Outcome::Passes => passing += 1,

@@ -70,7 +70,8 @@ async fn play(case: &Case) -> Result<(), Problem> {
         .collect();
     let mut bench = Bench::new(properties.clone());
     bench.register_schemas(&case.json)?;
-    let (now, log) = (Box::new(|| 1_700_000_000_000), Box::new(|_| {}));
+    let now = Box::new(|| 1_700_000_000_000);
+    let log = Box::new(|_| {});
     let host = Arc::new(Host {
         now,
         log,

@@ -21,7 +21,9 @@ fn run(
         ..
     }: &Case,
 ) -> Outcome {
-    let (name, statements, json) = (name.clone(), statements.clone(), json.clone());
+    let name = name.clone();
+    let statements = statements.clone();
+    let json = json.clone();
     let result = tester::Case {
         name,
         place: String::new(),

@@ -5,7 +5,8 @@ use mainstem_sql::text;
 #[test]
 #[ignore = "needs the folder shared; run by cargo xtask shared-tests"]
 fn valid_statements_are_printed_and_read_again() {
-    let (mut statements, mut failures) = (0, Vec::new());
+    let mut statements = 0;
+    let mut failures = Vec::new();
     for suite in ["query-validation", "rest-query-validation"] {
         let cases = cases(suite);
         for case in cases.iter().filter(|case| !is_about_syntax(case)) {
@@ -37,7 +38,8 @@ fn check(case: &Case) -> Result<usize, String> {
 #[test]
 #[ignore = "needs the folder shared; run by cargo xtask shared-tests"]
 fn invalid_statements_get_ksqldbs_message() {
-    let (mut errors, mut failures) = (0, Vec::new());
+    let mut errors = 0;
+    let mut failures = Vec::new();
     for suite in ["query-validation", "rest-query-validation"] {
         let cases = cases(suite);
         for case in cases.iter().filter(|case| is_about_syntax(case)) {

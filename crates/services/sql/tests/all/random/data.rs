@@ -161,7 +161,8 @@ impl Data {
                 f.unwrap_or_default()
             )
         };
-        let (key, value) = (k.map(Into::into), (!is_tombstone).then(|| value.into()));
+        let key = k.map(Into::into);
+        let value = (!is_tombstone).then(|| value.into());
         let record = InputRecord {
             timestamp: self.time,
             key,

@@ -75,12 +75,10 @@ fn dialect(text: &str, index: usize) -> String {
 }
 
 pub(super) fn query(random: &mut Random, kind: usize) -> Query {
-    let (a, b, key, limit) = (
-        stream("a"),
-        stream("b"),
-        random.pick(&["k", "g", "f"]),
-        2 + random.below(3),
-    );
+    let a = stream("a");
+    let b = stream("b");
+    let key = random.pick(&["k", "g", "f"]);
+    let limit = 2 + random.below(3);
     let order = random.pick(&[
         "x DESC NULLS LAST",
         "x NULLS FIRST",
@@ -92,7 +90,8 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
         )
     };
     let (ours, theirs) = windows(random, "a");
-    let (windowed, outer) = (format!("{{{ours}|{theirs}}}"), random.pick(&["", "LEFT"]));
+    let windowed = format!("{{{ours}|{theirs}}}");
+    let outer = random.pick(&["", "LEFT"]);
     let rank = random.pick(&["RANK()", "DENSE_RANK()"]);
     // Without keys, the result is a stream.
     let (keys, text) = match kind {
@@ -143,10 +142,8 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
             )
         }
         7 => {
-            let (kind, from) = (
-                random.pick(&["", "LEFT", "RIGHT", "FULL OUTER"]),
-                random.pick(&["- 3000", "+ 500"]),
-            );
+            let kind = random.pick(&["", "LEFT", "RIGHT", "FULL OUTER"]);
+            let from = random.pick(&["- 3000", "+ 500"]);
             let on = format!(
                 "l.f = r.k AND r.at_ms BETWEEN l.at_ms {from} AND l.at_ms + 6000 {}",
                 random.pick(&["", "AND l.x < r.x"])

@@ -31,7 +31,8 @@ impl Relation {
             time: None,
             is_delayed: false,
         };
-        let (kind, column) = (random.pick(&["", "LEFT"]), random.pick(&["l.k", "l.f"]));
+        let kind = random.pick(&["", "LEFT"]);
+        let column = random.pick(&["l.k", "l.f"]);
         match random.below(13) {
             0 | 1 => Self {
                 time: Some("l.ts"),
@@ -47,7 +48,8 @@ impl Relation {
                 ..same(false, format!("a l {kind} JOIN t r ON {column} = r.k"))
             },
             5 => {
-                let (seconds, mut keys) = (random.pick(&[1, 5, 60]), vec![key(column)]);
+                let seconds = random.pick(&[1, 5, 60]);
+                let mut keys = vec![key(column)];
                 let mut on = format!("ON {column} = {}", random.pick(&["r.k", "r.f"]));
                 if random.one_in(3) {
                     on += " AND l.g = r.g";
@@ -81,10 +83,8 @@ impl Relation {
                 same(false, from.to_owned())
             }
             10 | 11 => {
-                let (kind, seconds) = (
-                    random.pick(&["LEFT", "RIGHT", "FULL OUTER"]),
-                    random.pick(&[1, 5]),
-                );
+                let kind = random.pick(&["LEFT", "RIGHT", "FULL OUTER"]);
+                let seconds = random.pick(&[1, 5]);
                 let other = random.pick(&["r.k", "r.f"]);
                 let key = match kind {
                     "LEFT" => key(column),
@@ -139,11 +139,9 @@ impl Relation {
     }
 
     fn condition(&self, random: &mut Random) -> String {
-        let (x, g, limit) = (
-            self.column(random, "x"),
-            self.column(random, "g"),
-            random.below(6),
-        );
+        let x = self.column(random, "x");
+        let g = self.column(random, "g");
+        let limit = random.below(6);
         match random.below(5) {
             0 => format!("{x} >= {limit}"),
             1 => format!("({x} IS NULL OR {x} < {limit})"),
@@ -296,7 +294,8 @@ impl Query {
         } else {
             ("", "")
         };
-        let (selected, group) = (numbered("k", &keys), keys.join(", "));
+        let selected = numbered("k", &keys);
+        let group = keys.join(", ");
         let ours = format!(
             "SELECT {selected}{our_bounds}, {} FROM {} {clause} {our_filter} GROUP BY {group} {having}",
             calls(&arguments, "SUM(#)"),
@@ -312,10 +311,8 @@ impl Query {
             key_names.replace(',', " IS NOT NULL AND"),
             calls(&["a0".to_owned(), "a1".to_owned()], "COALESCE(SUM(#), 0)"),
         );
-        let (is_delayed, emit) = (
-            is_final || from.is_delayed,
-            if is_final { "FINAL" } else { "CHANGES" },
-        );
+        let is_delayed = is_final || from.is_delayed;
+        let emit = if is_final { "FINAL" } else { "CHANGES" };
         Self {
             is_table: true,
             is_delayed,

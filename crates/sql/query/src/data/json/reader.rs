@@ -52,13 +52,11 @@ fn count_value(count: &mut usize, depth: usize) -> Result<()> {
 
 /// Returns the key and the text of each member of an object or an array. The keys in an array are empty.
 pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>> {
-    let (mut reader, mut members) = (
-        Reader {
-            rest: text,
-            elements: 0,
-        },
-        Vec::new(),
-    );
+    let mut reader = Reader {
+        rest: text,
+        elements: 0,
+    };
+    let mut members = Vec::new();
     let close = if reader.eat("{") {
         "}"
     } else if reader.eat("[") {

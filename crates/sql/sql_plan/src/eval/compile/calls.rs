@@ -83,7 +83,8 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
         .overload(&arguments)
         .map_err(|message| Error::new(message).at(call.at))?;
     let mut types = found.types;
-    let (mut runs, mut lambdas) = (Vec::new(), Vec::new());
+    let mut runs = Vec::new();
+    let mut lambdas = Vec::new();
     for (place, (program, expression)) in programs.into_iter().zip(&call.arguments).enumerate() {
         let Some(program) = program else {
             let Expression::Lambda { parameters, body } = expression else {
@@ -122,11 +123,13 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
         result: result.clone(),
         lambdas,
     };
-    let (body, lenient) = (found.form.body(), found.form.is_lenient());
+    let body = found.form.body();
+    let lenient = found.form.is_lenient();
     let what = format!("Error in {}", function.name);
     let run = move |row: &[Value], scratch: &mut Scratch| {
         scratch.budget.check_turnover()?;
-        let (mark, mut values) = (scratch.budget.mark(), Vec::with_capacity(runs.len()));
+        let mark = scratch.budget.mark();
+        let mut values = Vec::with_capacity(runs.len());
         for run in &runs {
             let value = run(row, scratch)?;
             if value.is_null() && !lenient {

@@ -23,14 +23,16 @@ pub(super) fn logical(
     right: &Expression,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let (left, right) = (condition(left, scope)?, condition(right, scope)?);
+    let left = condition(left, scope)?;
+    let right = condition(right, scope)?;
     let constant = left.constant && right.constant;
     both(left, right, or, constant)
 }
 
 /// AND and OR. The right side is only looked at if the left does not decide.
 pub(super) fn both(left: Program, right: Program, or: bool, constant: bool) -> Result<Program> {
-    let (left, right) = (left.run, right.run);
+    let left = left.run;
+    let right = right.run;
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let first = left(row, scratch)?;
         if first == Value::Boolean(or) {
@@ -53,7 +55,8 @@ pub(super) fn comparison(
     at: Location,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let (mut left_program, mut right_program) = (compile(left, scope)?, compile(right, scope)?);
+    let mut left_program = compile(left, scope)?;
+    let mut right_program = compile(right, scope)?;
     let (Some(left_kind), Some(right_kind)) =
         (left_program.kind.clone(), right_program.kind.clone())
     else {
@@ -62,7 +65,8 @@ pub(super) fn comparison(
         }
         let name =
             |kind: &Option<SqlType>| kind.as_ref().map_or("NULL".to_owned(), SqlType::to_string);
-        let (left, right) = (name(&left_program.kind), name(&right_program.kind));
+        let left = name(&left_program.kind);
+        let right = name(&right_program.kind);
         let message = format!(
             "Comparison with NULL not supported: {left} {} {right}\nUse 'IS NULL' or 'IS NOT NULL' instead.",
             operator.symbol()
@@ -92,7 +96,8 @@ pub(super) fn comparison(
 
 fn compared(operator: Comparison, left: Program, right: Program) -> Result<Program> {
     let constant = left.constant && right.constant;
-    let (left, right) = (left.run, right.run);
+    let left = left.run;
+    let right = right.run;
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let left = left(row, scratch)?;
         Ok(Value::Boolean(operators::compare(
@@ -114,7 +119,8 @@ pub(super) fn is_in(value: &Expression, list: &[Expression], scope: &Scope<'_>) 
         return Ok(literal(Some(SqlType::Boolean), Value::Boolean(false)));
     };
     let value = programs.remove(0);
-    let ((constant_list, list), constant) = (runs(programs), value.constant);
+    let (constant_list, list) = runs(programs);
+    let constant = value.constant;
     let value = value.run;
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let value = value(row, scratch)?;
@@ -142,13 +148,15 @@ pub(super) fn like(
     escape: Option<char>,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let (value, pattern) = (compile(value, scope)?, compile(pattern, scope)?);
+    let value = compile(value, scope)?;
+    let pattern = compile(pattern, scope)?;
     let text = |program: &Program| matches!(program.kind, None | Some(SqlType::String));
     if !text(&value) || !text(&pattern) {
         return Err(Error::new("Like condition must be between strings"));
     }
     let constant = value.constant && pattern.constant;
-    let (value, pattern) = (value.run, pattern.run);
+    let value = value.run;
+    let pattern = pattern.run;
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let value = value(row, scratch)?;
         let pattern = run_beside(&value, &*pattern, row, scratch)?;
@@ -195,7 +203,9 @@ fn matches_like(
     }
     let text: Vec<char> = text.chars().collect();
     // The place behind the last `%`, and where in the text it stopped.
-    let (mut place, mut at, mut retry) = (0_usize, 0_usize, None::<(usize, usize)>);
+    let mut place = 0_usize;
+    let mut at = 0_usize;
+    let mut retry = None::<(usize, usize)>;
     while at < text.len() {
         match parts.get(place) {
             Some(Part::Any) => {

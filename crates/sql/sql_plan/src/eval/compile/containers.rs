@@ -27,7 +27,8 @@ pub(super) fn field(
                 .suggest(near),
         );
     };
-    let (kind, run) = (Some(fields[place].kind.clone()), program.run);
+    let kind = Some(fields[place].kind.clone());
+    let run = program.run;
     let field = move |row: &[Value], scratch: &mut Scratch| match run(row, scratch)? {
         Value::Struct(values) => Ok(values[place].clone()),
         _ => Ok(Value::Null),
@@ -41,7 +42,8 @@ pub(super) fn subscript(
     index: &Expression,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let (base_program, index_program) = (compile(base, scope)?, compile(index, scope)?);
+    let base_program = compile(base, scope)?;
+    let index_program = compile(index, scope)?;
     let constant = base_program.constant && index_program.constant;
     let run = base_program.run;
     match base_program.kind {
@@ -118,7 +120,8 @@ fn run_all(
     row: &[Value],
     scratch: &mut Scratch,
 ) -> std::result::Result<Box<[Value]>, RowError> {
-    let (mark, mut values) = (scratch.budget.mark(), Vec::with_capacity(runs.len()));
+    let mark = scratch.budget.mark();
+    let mut values = Vec::with_capacity(runs.len());
     for run in runs {
         let value = run(row, scratch)?;
         scratch.budget.hold(&value)?;
@@ -159,8 +162,8 @@ pub(super) fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Re
         .ok_or_else(|| all_null("a map", "keys", "key"))?;
     let (value_kind, values) = alike(entries.iter().map(|(_, value)| value), scope)?
         .ok_or_else(|| all_null("a map", "values", "value"))?;
-    let ((constant_keys, keys), (constant_values, values)) =
-        (runs(keys), elements(values, "Error processing map value"));
+    let (constant_keys, keys) = runs(keys);
+    let (constant_values, values) = elements(values, "Error processing map value");
     let map = move |row: &[Value], scratch: &mut Scratch| {
         let mut entries: Vec<(Value, Value)> = Vec::with_capacity(keys.len());
         let mark = scratch.budget.mark();

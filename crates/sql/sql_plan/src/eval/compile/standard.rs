@@ -46,10 +46,8 @@ fn tried(
     }: Program,
 ) -> Program {
     let run = move |row: &[Value], scratch: &mut Scratch| {
-        let (mark, was_strict) = (
-            scratch.budget.mark(),
-            std::mem::replace(&mut scratch.is_strict, true),
-        );
+        let mark = scratch.budget.mark();
+        let was_strict = std::mem::replace(&mut scratch.is_strict, true);
         let result = run(row, scratch);
         scratch.is_strict = was_strict;
         scratch.budget.release(mark);
@@ -110,7 +108,8 @@ fn shifted(
     count: &Expression,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let (program, factor) = (compile(time, scope)?, compile(count, scope)?);
+    let program = compile(time, scope)?;
+    let factor = compile(count, scope)?;
     if !matches!(factor.kind, Some(SqlType::Integer | SqlType::Bigint)) {
         return Err(Error::new(format!(
             "An interval can only be multiplied by an integer, and not by {count}."
@@ -131,7 +130,8 @@ fn shifted(
     };
     let program = program.cast_to(&kind)?;
     let constant = program.constant && factor.constant;
-    let (time, factor) = (program.run, factor.run);
+    let time = program.run;
+    let factor = factor.run;
     let run = move |row: &[Value], scratch: &mut Scratch| match (
         time(row, scratch)?,
         factor(row, scratch)?.as_i64(),

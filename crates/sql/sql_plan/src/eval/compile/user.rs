@@ -111,7 +111,8 @@ pub(super) fn call(
     let what = format!("Error in {}", function.name);
     let run = move |row: &[Value], scratch: &mut Scratch| {
         scratch.budget.check_turnover()?;
-        let (mark, mut values) = (scratch.budget.mark(), Vec::with_capacity(runs.len()));
+        let mark = scratch.budget.mark();
+        let mut values = Vec::with_capacity(runs.len());
         for run in &runs {
             let value = run(row, scratch)?;
             scratch.budget.hold(&value)?;

@@ -38,10 +38,8 @@ impl Aggregation {
                 scale: 0,
             }),
         );
-        let (width, state) = (
-            fields.len(),
-            SqlType::Struct(fields.iter().cloned().chain([sums]).collect()),
-        );
+        let width = fields.len();
+        let state = SqlType::Struct(fields.iter().cloned().chain([sums]).collect());
         let usual = Arc::new(self);
         let step = |sign: i64| -> Step {
             let usual = Arc::clone(&usual);

@@ -29,16 +29,15 @@ pub(super) fn count(all_rows: bool) -> Aggregation {
 /// Adds a number to a sum or subtracts it. NULL changes nothing. A sum that has become too large is NULL from then on: to
 /// leave numbers out would give a total that looks right.
 fn combined(kind: &SqlType, sum: &Value, number: &Value, sign: i64) -> Result<Value> {
-    let (left, right) = (sum, number);
+    let left = sum;
+    let right = number;
     if left.is_null() || right.is_null() {
         return Ok(left.clone());
     }
     Ok(match kind {
         SqlType::Bigint => {
-            let (left, right) = (
-                left.as_i64().unwrap_or_default(),
-                right.as_i64().unwrap_or_default(),
-            );
+            let left = left.as_i64().unwrap_or_default();
+            let right = right.as_i64().unwrap_or_default();
             let sum = if sign < 0 {
                 left.checked_sub(right)
             } else {
@@ -48,14 +47,10 @@ fn combined(kind: &SqlType, sum: &Value, number: &Value, sign: i64) -> Result<Va
         }
         SqlType::Decimal { precision, scale } => {
             let zero = || Decimal::new(0, i32::try_from(*scale).unwrap_or(i32::MAX));
-            let (left, right) = (
-                left.to_decimal().unwrap_or_else(zero),
-                right.to_decimal().unwrap_or_else(zero),
-            );
-            let (left, right) = (
-                fit(&left, *precision, *scale)?,
-                fit(&right, *precision, *scale)?,
-            );
+            let left = left.to_decimal().unwrap_or_else(zero);
+            let right = right.to_decimal().unwrap_or_else(zero);
+            let left = fit(&left, *precision, *scale)?;
+            let right = fit(&right, *precision, *scale)?;
             let sum = left.unscaled().as_ref() + right.unscaled().as_ref() * sign;
             fit(&Decimal::from_bigint(sum, left.scale()), *precision, *scale)?.into()
         }
@@ -98,7 +93,8 @@ pub(super) fn sum(result: &SqlType, of_lists: bool) -> Aggregation {
             value => combined(&kind, &state, value, sign),
         })
     };
-    let (merged, column) = (kind.clone(), result.clone());
+    let merged = kind.clone();
+    let column = result.clone();
     Aggregation {
         start: zero(&kind),
         add: step(1),
@@ -262,7 +258,8 @@ pub(super) fn average(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Agg
 pub(super) fn correlation(_: &[SqlType], _: &[Value]) -> std::result::Result<Aggregation, String> {
     let names = ["X", "Y", "XX", "YY", "XY", "COUNT"];
     let parts = |values: &[f64]| {
-        let (x, y) = (values[0], values[1]);
+        let x = values[0];
+        let y = values[1];
         vec![x, y, x * x, y * y, x * y, 1.0]
     };
     Ok(moments(&names, parts, |state| {
@@ -333,8 +330,8 @@ pub(super) fn deviation(root: bool) -> Aggregation {
         })),
         can_merge: true,
         merge: Box::new(move |left, right| {
-            let ((left_count, left_mean, left_squares), (right_count, right_mean, right_squares)) =
-                (numbers(&left), numbers(&right));
+            let (left_count, left_mean, left_squares) = numbers(&left);
+            let (right_count, right_mean, right_squares) = numbers(&right);
             let count = left_count + right_count;
             if count == 0.0 {
                 return Ok(left);

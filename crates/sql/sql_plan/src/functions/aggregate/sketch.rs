@@ -45,7 +45,8 @@ pub(super) fn count_distinct(kind: &SqlType) -> Aggregation {
                 .into())
         }),
         finish: Box::new(move |state| {
-            let (registers, size) = (registers(state), REGISTERS as f64);
+            let registers = registers(state);
+            let size = REGISTERS as f64;
             let sum: f64 = registers
                 .iter()
                 .map(|register| 0.5_f64.powi(i32::from(*register)))

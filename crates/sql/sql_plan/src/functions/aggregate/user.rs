@@ -90,7 +90,8 @@ pub(crate) fn of_user(
         programs.steps.push((*step, program));
     }
     for (kind, parameter) in kinds.iter().zip(&definition.parameters) {
-        let (from, to) = (kind.as_ref().unwrap_or(&parameter.kind), &parameter.kind);
+        let from = kind.as_ref().unwrap_or(&parameter.kind);
+        let to = &parameter.kind;
         programs.casts.push(
             cast(from, to)
                 .ok_or_else(|| Error::new(format!("Cast of {from} to {to} is not supported")))?,
@@ -101,7 +102,8 @@ pub(crate) fn of_user(
         let programs = Arc::clone(&programs);
         Box::new(move |stored, arguments, _| programs.change(step, stored, arguments))
     };
-    let (merging, finishing) = (Arc::clone(&programs), Arc::clone(&programs));
+    let merging = Arc::clone(&programs);
+    let finishing = Arc::clone(&programs);
     let merge: Merge = Box::new(move |left, right| match (left, right) {
         (Value::Null, only) | (only, Value::Null) => Ok(only),
         (left, right) => merging.next("MERGE", &[merging.state(left)?, merging.state(right)?]),

@@ -85,10 +85,8 @@ pub(super) fn aggregated(
         select_expressions: required,
     };
     let group = StepProperties::new("Aggregate/GroupBy");
-    let (stream, table) = (
-        stage.kind == SourceKind::Stream,
-        stage.kind == SourceKind::Table,
-    );
+    let stream = stage.kind == SourceKind::Stream;
+    let table = stage.kind == SourceKind::Table;
     let grouped = if stream && is_keyed {
         Step::StreamGroupByKey(GroupByKeyStep {
             properties: group,

@@ -439,10 +439,8 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage, is_own_format: bool)
             .iter()
             .any(|name| !["MIN", "MAX", "TOPK", "TOPKDISTINCT"].contains(&name.as_str()))
         {
-            let (names, plural) = (
-                listed(&fixed, "and"),
-                if fixed.len() > 1 { "s" } else { "" },
-            );
+            let names = listed(&fixed, "and");
+            let plural = if fixed.len() > 1 { "s" } else { "" };
             return Err(Error::new(format!(
                 "The aggregation function{plural} {names} cannot be applied to a table source, only to a stream source.")).advise("Without the others, MIN, MAX, TOPK and TOPKDISTINCT can."));
         }

@@ -89,7 +89,8 @@ struct Clause<'a> {
 
 pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Result<(Stage, Key)> {
     let conditions = conditions(query, names)?;
-    let (mut left, mut origin) = (Side::of(&names.sources[0], names, "Left"), KeyOrigin::Join);
+    let mut left = Side::of(&names.sources[0], names, "Left");
+    let mut origin = KeyOrigin::Join;
     for (index, (join, criteria)) in query.joins.iter().zip(conditions).enumerate() {
         let context = "L_".repeat(query.joins.len() - 1 - index) + "Join";
         let clause = Clause {
@@ -459,7 +460,8 @@ impl Clause<'_> {
             }
         };
         let right_internal_formats = formats(&right);
-        let (left_source, right_source) = (Box::new(left.step.clone()), Box::new(right.step));
+        let left_source = Box::new(left.step.clone());
+        let right_source = Box::new(right.step);
         if let Some(within) = &self.join.within {
             let span = |milliseconds| Seconds { milliseconds };
             return Step::StreamStreamJoin(StreamStreamJoinStep {
@@ -510,10 +512,8 @@ impl Clause<'_> {
             return stage;
         }
 
-        let (condition, context) = (
-            self.names.internal(&all(others.to_vec())),
-            format!("{}/Match", self.context),
-        );
+        let condition = self.names.internal(&all(others.to_vec()));
+        let context = format!("{}/Match", self.context);
         if self.join.kind == JoinKind::Inner {
             return filtered(stage, &context, condition);
         }

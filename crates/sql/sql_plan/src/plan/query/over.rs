@@ -276,7 +276,9 @@ fn running(
     calls: &[Over],
     functions: &Functions,
 ) -> Result<(Operator, Vec<Expression>, Vec<SqlType>)> {
-    let (mut frames, mut expressions, mut kinds) = (Vec::new(), Vec::new(), Vec::new());
+    let mut frames = Vec::new();
+    let mut expressions = Vec::new();
+    let mut kinds = Vec::new();
     for over in calls {
         let (call, frame, kind) = window_function(over, &input.stage.columns, functions)
             .map_err(|error| error.at(over.function.at))?;
@@ -333,7 +335,8 @@ fn window_function(
     columns: &[Field],
     functions: &Functions,
 ) -> Result<(Call, Frame, SqlType)> {
-    let (mut call, mut frame) = (over.function.clone(), over.window.frame);
+    let mut call = over.function.clone();
+    let mut frame = over.window.frame;
     if frame.is_range && frame.preceding.is_some() && over.window.order_by.len() > 1 {
         return Err(Error::new(
             "RANGE with a distance needs exactly one key in ORDER BY.",
@@ -360,8 +363,8 @@ fn window_function(
                     rest[0]
                 )));
             };
-            let (default, mut kind) =
-                (rest.get(1).unwrap_or(&Expression::Null), kind_of(value, columns, functions)?);
+            let default = rest.get(1).unwrap_or(&Expression::Null);
+            let mut kind = kind_of(value, columns, functions)?;
             if let Some(other) =
                 Scope::new(columns, functions).kind_of(default)?.filter(|other| *other != kind)
             {

@@ -154,10 +154,8 @@ fn with_constant_key(query: Query, planner: &Planner<'_>) -> Query {
     if query.window.is_none() || query.group_by.is_some() {
         return query;
     }
-    let (mut query, value) = (
-        with_one_group(&query, planner.functions),
-        Expression::Integer(1),
-    );
+    let mut query = with_one_group(&query, planner.functions);
+    let value = Expression::Integer(1);
     if query.group_by.is_some() && query.selected_values().all(|selected| *selected != value) {
         query.select.insert(
             0,

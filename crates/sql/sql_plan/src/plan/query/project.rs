@@ -96,7 +96,8 @@ pub(super) fn projected(
         .enumerate()
         .filter(|(index, _)| !taken.contains(index))
     {
-        let (expression, kind) = (names.internal(&column.expression), kinds[index].clone());
+        let expression = names.internal(&column.expression);
+        let kind = kinds[index].clone();
         add_column(&mut schema, &column.name, kind)?;
         select_expressions.push(SelectExpression {
             expression,
@@ -221,8 +222,9 @@ fn without_sink(
     key: &Key,
     names: &Names,
 ) -> Result<Outcome> {
-    let (mut schema, mut select_expressions, mut key_parts) =
-        (Schema::default(), Vec::new(), Vec::new());
+    let mut schema = Schema::default();
+    let mut select_expressions = Vec::new();
+    let mut key_parts = Vec::new();
     for (column, kind) in selected.iter().zip(kinds) {
         let is_nested = matches!(
             kind,

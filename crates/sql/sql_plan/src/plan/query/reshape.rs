@@ -36,7 +36,8 @@ pub(super) fn partitioned(
             "Cannot PARTITION BY multiple columns including NULL",
         ));
     }
-    let (mut keys, mut generated) = (Vec::new(), NameGenerator::new(names));
+    let mut keys = Vec::new();
+    let mut generated = NameGenerator::new(names);
     let mut key_expressions = Vec::new();
     let mut columns = stage.columns.clone();
     for expression in partition_by {

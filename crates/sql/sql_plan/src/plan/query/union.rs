@@ -25,7 +25,8 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
     let is_table = branches[0].stage.kind == SourceKind::Table;
     let constant = distinct_constant(&mut branches, &columns)
         .filter(|(index, _)| has_key && !key.contains(&columns[*index].name));
-    let (mut first, mut steps) = (None, Vec::new());
+    let mut first = None;
+    let mut steps = Vec::new();
     for (number, mut branch) in branches.into_iter().enumerate() {
         let old_key = std::mem::take(&mut branch.key);
         convert(&mut branch.stage, &columns);
@@ -128,7 +129,8 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
             );
         }
         if stage.columns.len() != columns.len() {
-            let (wanted, found) = (columns.len(), stage.columns.len());
+            let wanted = columns.len();
+            let found = stage.columns.len();
             let message = format!(
                 "The first query of UNION ALL has {wanted} columns, and query {number} has {found}."
             );
@@ -140,7 +142,9 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
             .filter(|(column, other)| column.kind != other.kind)
         {
             let Some(kind) = widened(&column.kind, &other.kind) else {
-                let (name, wanted, found) = (quoted(&column.name), &column.kind, &other.kind);
+                let name = quoted(&column.name);
+                let wanted = &column.kind;
+                let found = &other.kind;
                 let message = format!(
                     "The column {name} of UNION ALL has the type {wanted}, and {found} in query {number}."
                 );

@@ -42,7 +42,8 @@ fn codec(format: Format, registry: &Arc<dyn Registry>, columns: &str) -> Codec {
 /// Reads the records, also with a byte changed or missing, and without each column. Returns how many were read quickly.
 #[track_caller]
 fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
-    let (mut random, mut quickly) = (Scratch::new(0, 1), 0);
+    let mut random = Scratch::new(0, 1);
+    let mut quickly = 0;
     let mut below = |count: usize| (random.random() % count.max(1) as u64) as usize;
     let pruned: Vec<Codec> = codec
         .columns
@@ -57,7 +58,8 @@ fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
             1 | 2 if !bytes.is_empty() => bytes[at] = [0, 1, 2, 4, 0x7f, 0x80, 0xff][below(7)],
             _ => {}
         }
-        let (expected, text) = (codec.read_slowly(&bytes), bytes.escape_ascii());
+        let expected = codec.read_slowly(&bytes);
+        let text = bytes.escape_ascii();
         assert_eq!(codec.read(Some(&bytes)), expected, "{text}");
         quickly +=
             usize::from(codec.read_quickly(&bytes, &mut vec![Value::Null; codec.columns.len()]));
@@ -79,14 +81,13 @@ fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
 
 /// Writes the [`ROWS`], and expects the bytes of whole structs.
 fn records(format: Format, registry: &Arc<dyn Registry>) -> Vec<Vec<u8>> {
-    let (json, writer) = (
-        Codec::internal(fields(WRITTEN)),
-        codec(format, registry, WRITTEN),
-    );
+    let json = Codec::internal(fields(WRITTEN));
+    let writer = codec(format, registry, WRITTEN);
     let schema = Arc::new(schema_of(&FormatInfo::plain(format), &writer.columns, false).unwrap());
     let record = |text: &&str| {
         let row = json.read(Some(text.as_bytes())).unwrap().unwrap();
-        let (value, mut expected) = (Value::Struct(row.as_slice().into()), Vec::new());
+        let value = Value::Struct(row.as_slice().into());
+        let mut expected = Vec::new();
         match &writer.registered.as_ref().unwrap().records {
             Records::Registry { codec, .. } => {
                 expected = codec.encode("t", &schema, &value).unwrap()

@@ -112,10 +112,8 @@ impl Generator {
                     7 => name.replace('@', "`").replace('_', "\x7f"),
                     _ => name,
                 };
-                let (space, at) = (
-                    self.pick(&["", "", " ", "\r\n"]),
-                    self.below(8 * members.len() + 1),
-                );
+                let space = self.pick(&["", "", " ", "\r\n"]);
+                let at = self.below(8 * members.len() + 1);
                 let member = format!(
                     "{space}\"{name}\"{space}:{space}{}{space}",
                     self.value(&field.kind)
@@ -148,7 +146,9 @@ fn fields(columns: &str) -> Vec<Field> {
 
 #[test]
 fn generated_records_give_the_rows_and_errors_of_the_tree() {
-    let (mut generator, mut fast, mut failed) = (Generator(Scratch::new(0, 1)), 0, 0);
+    let mut generator = Generator(Scratch::new(0, 1));
+    let mut fast = 0;
+    let mut failed = 0;
     for fields in COLUMNS.iter().copied().map(fields) {
         let codec = Codec::internal(fields.clone());
         let pruned: Vec<Codec> = fields
@@ -157,7 +157,8 @@ fn generated_records_give_the_rows_and_errors_of_the_tree() {
             .collect();
         for _ in 0..2000 {
             let bytes = generator.record(&fields);
-            let (expected, text) = (codec.read_slowly(&bytes), bytes.escape_ascii());
+            let expected = codec.read_slowly(&bytes);
+            let text = bytes.escape_ascii();
             assert_eq!(
                 format!("{:?}", codec.read(Some(&bytes))),
                 format!("{expected:?}"),
@@ -180,7 +181,8 @@ fn generated_records_give_the_rows_and_errors_of_the_tree() {
             );
 
             let Ok(Some(row)) = expected else { continue };
-            let (mut tree, kind) = (String::new(), SqlType::Struct(fields.as_slice().into()));
+            let mut tree = String::new();
+            let kind = SqlType::Struct(fields.as_slice().into());
             json::write(
                 &mut tree,
                 &Value::Struct(row.as_slice().into()),

@@ -24,11 +24,10 @@ fn run(
     let source =
         "CREATE STREAM s (k STRING KEY, v INT) WITH (kafka_topic='s', value_format='JSON');";
     let plan = plan_of(&format!("{source} {query}"));
-    let (clock, last) = (
-        Arc::new(AtomicI64::new(started_ms)),
-        Arc::new(Mutex::new(Vec::new())),
-    );
-    let (now, rows) = (Arc::clone(&clock), Arc::clone(&last));
+    let clock = Arc::new(AtomicI64::new(started_ms));
+    let last = Arc::new(Mutex::new(Vec::new()));
+    let now = Arc::clone(&clock);
+    let rows = Arc::clone(&last);
     let host = Host {
         now: Box::new(move || now.load(Relaxed)),
         log: Box::new(drop),
@@ -37,9 +36,11 @@ fn run(
     let topology = transient(&plan, Functions::built_in(), Arc::new(host), move |row| {
         *rows.lock().unwrap() = row.columns;
     });
-    let (topology, options) = (topology.unwrap(), options.clone());
+    let topology = topology.unwrap();
+    let options = options.clone();
     clock.store(now_ms, Relaxed);
-    let (key, value) = (Some("k".into()), Some(format!(r#"{{"v":{value}}}"#).into()));
+    let key = Some("k".into());
+    let value = Some(format!(r#"{{"v":{value}}}"#).into());
     let record = InputRecord {
         key,
         value,
@@ -73,19 +74,16 @@ fn offsets_keep_their_order_when_an_older_server_takes_over() {
             "SELECT EARLIEST_BY_OFFSET(v), LATEST_BY_OFFSET(v) FROM s {window} GROUP BY k EMIT CHANGES;"
         )
     };
-    let (young, old, expected) = (
-        [2000, 2000],
-        [1000, 3000],
-        [Value::Int32(1), Value::Int32(2)],
-    );
-    let (plain, options) = (query(""), TaskOptions::new("app"));
+    let young = [2000, 2000];
+    let old = [1000, 3000];
+    let expected = [Value::Int32(1), Value::Int32(2)];
+    let plain = query("");
+    let options = TaskOptions::new("app");
     run(&plain, &options, young, (0, "1"));
     assert_eq!(run(&plain, &options, old, (0, "2")), expected);
     // The last record merges a session of each server.
-    let (sessions, options) = (
-        query("WINDOW SESSION (10 MILLISECONDS)"),
-        TaskOptions::new("app"),
-    );
+    let sessions = query("WINDOW SESSION (10 MILLISECONDS)");
+    let options = TaskOptions::new("app");
     run(&sessions, &options, young, (100, "1"));
     run(&sessions, &options, old, (120, "2"));
     assert_eq!(run(&sessions, &options, old, (110, "null")), expected);

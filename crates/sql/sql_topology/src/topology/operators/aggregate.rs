@@ -47,7 +47,8 @@ impl TopologyBuilder<'_> {
         calls: &[Expression],
         scope: &Scope<'_>,
     ) -> Result<(Make, Vec<SqlType>)> {
-        let (mut functions, mut arguments) = (Vec::new(), Arguments::default());
+        let mut functions = Vec::new();
+        let mut arguments = Arguments::default();
         let mut kinds: Vec<SqlType> = plan
             .partition
             .iter()
@@ -91,7 +92,8 @@ impl Definition {
         };
         context.hold(bytes.len());
         let mut decoder = Decoder(&bytes);
-        let (key, rows) = (decoder.row()?, decoder.number()?);
+        let key = decoder.row()?;
+        let rows = decoder.number()?;
         let accumulators = self
             .functions
             .iter()
@@ -184,7 +186,8 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
             }
             group.rows += if is_new { 1 } else { -1 };
             group.timestamp = group.timestamp.max(record.timestamp);
-            let (values, number) = (&mut self.arguments, is_new.then_some(group.rows));
+            let values = &mut self.arguments;
+            let number = is_new.then_some(group.rows);
             evaluator.run(|scratch| {
                 values.clear();
                 values.extend(arguments.of(row, scratch));

@@ -247,10 +247,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn try_value(&mut self, depth: usize) -> Option<Value> {
-        let (tag, number) = (
-            self.0.try_get_u8().ok().filter(|_| depth < MAX_DEPTH)?,
-            self.try_number()?,
-        );
+        let tag = self.0.try_get_u8().ok().filter(|_| depth < MAX_DEPTH)?;
+        let number = self.try_number()?;
         Some(match tag {
             0 => Value::Null,
             1 => Value::Boolean(number != 0),

@@ -52,7 +52,8 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
         let Some(row) = &record.value.new else {
             return Ok(());
         };
-        let (time, due) = (record.timestamp, self.rows.due(context, &self.plan));
+        let time = record.timestamp;
+        let due = self.rows.due(context, &self.plan);
         if time < due
             && (self.is_forgotten(time, retention_clock(due, &self.host))
                 || first_time(context, &key_of(GROUP, row, &self.plan.partition))? > Some(time))
@@ -72,10 +73,8 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
             let Some(mut record) = self.rows.pop(context, due, 1)? else {
                 break;
             };
-            let (key, time) = (
-                key_of(GROUP, &record.value, &self.plan.partition),
-                record.timestamp,
-            );
+            let key = key_of(GROUP, &record.value, &self.plan.partition);
+            let time = record.timestamp;
             if first_time(context, &key)?.is_some_and(|first| !self.is_forgotten(first, time)) {
                 continue;
             }

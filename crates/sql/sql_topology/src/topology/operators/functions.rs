@@ -177,11 +177,10 @@ impl Function {
         arguments: &[Value],
         number: Option<i64>,
     ) -> Outcome {
-        let (arguments, state) = (&arguments[self.arguments.clone()], &mut accumulator.state);
-        let (value, sign) = (
-            arguments.first().filter(|value| !value.is_null()),
-            if number.is_some() { 1 } else { -1 },
-        );
+        let arguments = &arguments[self.arguments.clone()];
+        let state = &mut accumulator.state;
+        let value = arguments.first().filter(|value| !value.is_null());
+        let sign = if number.is_some() { 1 } else { -1 };
         accumulator.values += value.map_or(0, |_| sign);
         if !self.has_entries() {
             // Lists can be long, and no change of one fails.
@@ -200,7 +199,8 @@ impl Function {
             return Ok(());
         }
         let Some(value) = value else { return Ok(()) };
-        let (mut key, mut entry) = (self.prefix(store.key), Vec::new());
+        let mut key = self.prefix(store.key);
+        let mut entry = Vec::new();
         write_sorted(
             &mut key,
             value,
@@ -251,10 +251,8 @@ impl Function {
             Method::Fold => self.aggregation.finish(&accumulator.state),
             Method::Distinct { .. } => Ok(accumulator.state.clone()),
             Method::Sorted { wanted, .. } => {
-                let (first, end) = (
-                    accumulator.state.as_bytes().map(Bytes::copy_from_slice),
-                    behind(&self.prefix(store.key)),
-                );
+                let first = accumulator.state.as_bytes().map(Bytes::copy_from_slice);
+                let end = behind(&self.prefix(store.key));
                 let entries = first.map_or(Ok(Vec::new()), |first| {
                     store.context.scan(&first, &end, wanted)
                 })?;
@@ -264,7 +262,8 @@ impl Function {
                 let mut state = Ok(self.aggregation.start());
                 for (_, entry) in entries {
                     let mut decoder = Decoder(&entry);
-                    let (count, arguments) = (decoder.number()?, decoder.row()?);
+                    let count = decoder.number()?;
+                    let arguments = decoder.row()?;
                     for _ in (0..count).take(wanted) {
                         state = state.and_then(|state| self.aggregation.add(state, &arguments, 0));
                     }

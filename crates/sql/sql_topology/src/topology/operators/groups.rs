@@ -51,7 +51,9 @@ pub(super) fn delete_all(
     prefix: &[u8],
     from: &[u8],
 ) -> Outcome<bool> {
-    let (mut from, end, mut has_deleted) = (Bytes::copy_from_slice(from), behind(prefix), false);
+    let mut from = Bytes::copy_from_slice(from);
+    let end = behind(prefix);
+    let mut has_deleted = false;
     loop {
         let page = context.scan(&from, &end, PAGE)?;
         page.iter()

@@ -70,8 +70,9 @@ impl TopologyBuilder<'_> {
         (calls, frames): (&[Expression], &[Frame]),
         scope: &Scope<'_>,
     ) -> Result<(Make, Vec<SqlType>)> {
-        let (mut functions, mut kinds, mut arguments) =
-            (Vec::new(), Vec::new(), Arguments::default());
+        let mut functions = Vec::new();
+        let mut kinds = Vec::new();
+        let mut arguments = Arguments::default();
         for (call, frame) in calls.iter().zip(frames) {
             let call = super::call_of(call)?;
             let function: fn(usize) -> WindowFunction = match call.name.as_str() {
@@ -150,7 +151,8 @@ impl Definition {
             return Ok(self.empty());
         };
         let mut decoder = Decoder(&bytes);
-        let (last_time, mut frames) = (decoder.number()?, Vec::with_capacity(self.functions.len()));
+        let last_time = decoder.number()?;
+        let mut frames = Vec::with_capacity(self.functions.len());
         for _ in &self.functions {
             frames.push(FrameState {
                 start: decoder.number()?,
@@ -178,14 +180,12 @@ impl Definition {
         partition: &mut Partition,
         peers: &mut [WaitingRow],
     ) -> Outcome {
-        let (
-            Partition {
-                last_time: time,
-                frames,
-                rows,
-            },
-            width,
-        ) = (partition, peers[0].value.len());
+        let Partition {
+            last_time: time,
+            frames,
+            rows,
+        } = partition;
+        let width = peers[0].value.len();
         let first = rows.end();
         for peer in &*peers {
             rows.push(
@@ -228,7 +228,8 @@ impl WindowFunction {
         state: &mut FrameState,
         (rows, added): (&FrameRows, Range<i64>),
     ) -> Outcome<Value> {
-        let (old_start, last) = (state.start, added.end - 1);
+        let old_start = state.start;
+        let last = added.end - 1;
         match frame.preceding {
             Some(length) if frame.is_range => {
                 while rows.get(store, state.start)?.last().and_then(Value::as_i64)
@@ -260,7 +261,8 @@ impl WindowFunction {
             }
             Self::Aggregate(function) => function,
         };
-        let (removed, whole) = (old_start..state.start, state.start..added.end);
+        let removed = old_start..state.start;
+        let whole = state.start..added.end;
         state.removed += state.start - old_start;
         let apply = |store: &mut GroupStore<'_, '_, '_>,
                      accumulator: &mut Accumulator,
@@ -307,10 +309,8 @@ impl Over {
         let (definition, Some(first)) = (&*self.definition, peers.first()) else {
             return Ok(());
         };
-        let (key, time) = (
-            key_of(GROUP, &first.value, &definition.plan.partition),
-            first.timestamp,
-        );
+        let key = key_of(GROUP, &first.value, &definition.plan.partition);
+        let time = first.timestamp;
         let partition = self
             .partitions
             .get(context, &key, &mut |context| definition.load(context, &key))?;
@@ -341,7 +341,8 @@ impl EventTimeOperator<Key, Input, Row> for Over {
         let (definition, Some(row)) = (&*self.definition, &record.value.new) else {
             return Ok(());
         };
-        let (time, due) = (record.timestamp, self.rows.due(context, &definition.plan));
+        let time = record.timestamp;
+        let due = self.rows.due(context, &definition.plan);
         // A row behind the watermark is late only if it would have changed a result that was sent.
         if time <= due {
             let key = key_of(GROUP, row, &definition.plan.partition);
@@ -360,10 +361,8 @@ impl EventTimeOperator<Key, Input, Row> for Over {
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
-        let (due, mut peers) = (
-            self.rows.due(context, &self.definition.plan),
-            Vec::<WaitingRow>::new(),
-        );
+        let due = self.rows.due(context, &self.definition.plan);
+        let mut peers = Vec::<WaitingRow>::new();
         let has_range = self
             .definition
             .functions

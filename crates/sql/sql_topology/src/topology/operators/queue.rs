@@ -60,9 +60,11 @@ impl Unsorted {
                 .cmp(&other.0)
                 .then_with(|| bytes[one.1.clone()].cmp(&bytes[other.1.clone()]))
         });
-        let (mut entries, mut chunks) = (entries.into_iter().peekable(), Vec::new());
+        let mut entries = entries.into_iter().peekable();
+        let mut chunks = Vec::new();
         while entries.peek().is_some() {
-            let (mut chunk, mut previous) = (Vec::new(), 0);
+            let mut chunk = Vec::new();
+            let mut previous = 0;
             while let Some((time, entry)) = entries
                 .next_if(|(_, entry)| chunk.is_empty() || chunk.len() + entry.len() <= max_bytes)
             {
@@ -300,7 +302,8 @@ impl Queue {
 }
 
 fn chunk_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Bytes {
-    let (mut prefix, length) = ([0; PREFIX_BYTES], first_entry.len().min(PREFIX_BYTES));
+    let mut prefix = [0; PREFIX_BYTES];
+    let length = first_entry.len().min(PREFIX_BYTES);
     prefix[..length].copy_from_slice(&first_entry[..length]);
     [&[tag][..], &sortable(time), &prefix, &number]
         .concat()
@@ -336,16 +339,15 @@ mod tests {
             (5, "longer than a chunk"),
             (i64::MAX - 1, "b"),
         ];
-        let (mut unsorted, mut expected) = (
-            Unsorted::default(),
-            entries.iter().map(|it| (it.0, it.1.as_bytes())),
-        );
+        let mut unsorted = Unsorted::default();
+        let mut expected = entries.iter().map(|it| (it.0, it.1.as_bytes()));
         expected
             .clone()
             .rev()
             .for_each(|(time, entry)| unsorted.push(time, entry));
         for chunk in unsorted.take_chunks(16) {
-            let (mut cursor, mut has_entry) = (Cursor::new(chunk).unwrap(), true);
+            let mut cursor = Cursor::new(chunk).unwrap();
+            let mut has_entry = true;
             while has_entry {
                 assert_eq!(Some((cursor.time, cursor.entry())), expected.next());
                 has_entry = cursor.advance().unwrap();

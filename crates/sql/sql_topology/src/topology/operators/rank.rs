@@ -49,8 +49,11 @@ fn stored_top(
     group: &[u8],
     limit: &RankLimit,
 ) -> Outcome<Vec<RankedRow>> {
-    let (mut from, end) = (Bytes::copy_from_slice(group), behind(group));
-    let (mut top, mut rank, mut last_order) = (Vec::new(), 0, Bytes::new());
+    let mut from = Bytes::copy_from_slice(group);
+    let end = behind(group);
+    let mut top = Vec::new();
+    let mut rank = 0;
+    let mut last_order = Bytes::new();
     while top.len() <= MAX_RANKED_ROWS {
         let wanted = limit
             .max_rank
@@ -168,7 +171,8 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
                 Ok(Group { sent, timestamp: 0 })
             })?;
             group.timestamp = group.timestamp.max(record.timestamp);
-            let (group_length, mut entry) = (key.len(), Vec::new());
+            let group_length = key.len();
+            let mut entry = Vec::new();
             write_order(&mut key, row, &plan.order);
             write_bytes(&mut entry, &key[group_length..]);
             write_row(&mut entry, row);

@@ -171,9 +171,11 @@ impl Probe<'_> {
             record,
         ) = (self.definition, self.record);
         let (status, rows) = block.split_first().ok_or_else(damaged)?;
-        let (mut rows, mut has_waited) = (Decoder(rows), false);
+        let mut rows = Decoder(rows);
+        let mut has_waited = false;
         while !rows.0.is_empty() {
-            let (time, other) = (rows.number()?, rows.bytes()?);
+            let time = rows.number()?;
+            let other = rows.bytes()?;
             if !self.times.contains(&time) {
                 continue;
             }
@@ -193,7 +195,8 @@ impl Probe<'_> {
                 self.is_late = true;
                 continue;
             }
-            let (timestamp, headers) = (time.max(record.timestamp), record.headers.clone());
+            let timestamp = time.max(record.timestamp);
+            let headers = record.headers.clone();
             context.forward(Record {
                 key: None,
                 value: Some(pair),
@@ -321,7 +324,8 @@ impl EventTimeOperator<Key, Input, Row> for Join {
         let Some(row) = &record.value.new else {
             return Ok(());
         };
-        let (side, time) = (usize::from(record.value.is_right), record.timestamp);
+        let side = usize::from(record.value.is_right);
+        let time = record.timestamp;
         let (columns, outer) = [
             (&plan.partition, JoinType::Left),
             (&join.right_key, JoinType::Right),
@@ -379,7 +383,8 @@ impl EventTimeOperator<Key, Input, Row> for Join {
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let definition @ JoinDefinition { plan, join, .. } = &*Arc::clone(&self.definition);
         self.write_keys(context)?;
-        let (until, mut is_paused) = (closed_until(context, plan), false);
+        let until = closed_until(context, plan);
+        let mut is_paused = false;
         while !is_paused && let Some((_, key)) = self.unmatched.pop(context, until)? {
             if let Some(block) = context
                 .get(&key)?
@@ -387,7 +392,8 @@ impl EventTimeOperator<Key, Input, Row> for Join {
             {
                 context.put(&key, Some(with_status(SENT_ALONE, &block)))?;
                 let mut decoder = Decoder(&block[1..]);
-                let (time, row) = (decoder.number()?, Decoder(decoder.bytes()?).row()?);
+                let time = decoder.number()?;
+                let row = Decoder(decoder.bytes()?).row()?;
                 definition.send_alone(context, side_of(&key), &row, time)?;
                 is_paused = context.should_pause(1);
             }

@@ -72,7 +72,8 @@ impl TemporalJoin {
 
 impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
-        let (time, horizon) = (record.timestamp, self.horizon.get(context)?);
+        let time = record.timestamp;
+        let horizon = self.horizon.get(context)?;
         let Some(columns) = &record.value.key else {
             let Some(row) = &record.value.new else {
                 return Ok(());
@@ -116,7 +117,8 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
-        let (plan, due) = (&*self.plan, self.rows.due(context, &self.plan));
+        let plan = &*self.plan;
+        let due = self.rows.due(context, &self.plan);
         // They are kept only over a pause.
         let mut newest = std::mem::replace(&mut self.newest, Groups::new());
         if std::mem::replace(&mut self.newest_at, due) != due {
@@ -130,10 +132,8 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
             let Some(mut record) = self.rows.pop(context, due, self.width)? else {
                 break;
             };
-            let (key, start) = (
-                key_of(GROUP, &record.value, &plan.partition),
-                record.value.len() - self.width,
-            );
+            let key = key_of(GROUP, &record.value, &plan.partition);
+            let start = record.value.len() - self.width;
             self.joined.raise(context, record.timestamp)?;
             let version =
                 match newest.get(context, &key, &mut |context| version_at(context, &key, due))? {

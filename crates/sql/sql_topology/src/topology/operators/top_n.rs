@@ -242,10 +242,8 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                 context.put(&bytes.into(), is_new.then(|| entry(&[], row)))?;
                 continue;
             }
-            let (order, replaces_equal) = (
-                &bytes[group_length..],
-                matches!(plan.kind, OperatorKind::LastRow),
-            );
+            let order = &bytes[group_length..];
+            let replaces_equal = matches!(plan.kind, OperatorKind::LastRow);
             let stays_ahead = |known: &Bytes| {
                 Decoder(known)
                     .bytes()

@@ -87,7 +87,8 @@ impl WaitingRows {
         let (content, length) = entry.split_last_chunk().ok_or_else(damaged)?;
         let length = u32::from_be_bytes(*length) as usize;
         let mut decoder = Decoder(content.get(length + 8..).ok_or_else(damaged)?);
-        let (value, mut headers) = (decoder.row_with(extra)?, Vec::new());
+        let value = decoder.row_with(extra)?;
+        let mut headers = Vec::new();
         while !decoder.0.is_empty() {
             let name = String::from_utf8_lossy(decoder.bytes()?).into_owned();
             headers.push((

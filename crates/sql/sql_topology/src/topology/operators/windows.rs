@@ -91,14 +91,13 @@ impl TopologyBuilder<'_> {
                 .get(*index)
                 .map_or(SqlType::Bigint, |it| it.kind.clone()),
         };
-        let (key, parts) = (
-            plan.partition
-                .iter()
-                .zip(&plan.outputs)
-                .map(field)
-                .collect(),
-            plan.partition.clone(),
-        );
+        let key = plan
+            .partition
+            .iter()
+            .zip(&plan.outputs)
+            .map(field)
+            .collect();
+        let parts = plan.partition.clone();
         let changes = records(flow).flat_map_records(move |mut record| {
             let key = record.key.take().and_then(|Key { columns, window }| {
                 let all = [

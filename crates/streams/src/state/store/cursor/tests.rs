@@ -77,7 +77,8 @@ fn check(kind: StoreKind, mut chance: u64) {
     let state = State::default();
     let mut stores =
         Stores::open(state.clone(), "app", 0, std::slice::from_ref(&spec), false).unwrap();
-    let (mut written, mut committed) = (Model::default(), Model::default());
+    let mut written = Model::default();
+    let mut committed = Model::default();
     for number in 0..300 {
         let [key, other] = [0; 2].map(|_| Bytes::from_static(KEYS[below(KEYS.len())]));
         let [time, later] = [0; 2].map(|_| below(20) as i64 * 10_000);
@@ -146,7 +147,8 @@ fn check(kind: StoreKind, mut chance: u64) {
             written.select(kind, &selection),
             "{kind:?} {selection:?}"
         );
-        let (mut entries, mut after) = (Vec::new(), None);
+        let mut entries = Vec::new();
+        let mut after = None;
         loop {
             let page = state
                 .page((&spec, 0), &selection, after, below(2000))

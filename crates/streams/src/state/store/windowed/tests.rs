@@ -99,7 +99,8 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
     let mut model: BTreeMap<(&[u8], Suffix), Bytes> = BTreeMap::new();
     let mut sent = BTreeMap::new();
     let keys: [&[u8]; 5] = [b"a", b"ab", b"a\0", b"a\0\0\0\0\0\0\x01", b""];
-    let (mut now, mut newest) = (1_000_000, 0);
+    let mut now = 1_000_000;
+    let mut newest = 0;
     for number in 0..3000 {
         now += below(500);
         let time = now - below(3) * below(60_000);
@@ -124,7 +125,8 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
                 sent.clone_from(&model);
             }
             1..8 => {
-                let (from, to) = (oldest.max(time - below(20_000)), time + below(20_000));
+                let from = oldest.max(time - below(20_000));
+                let to = time + below(20_000);
                 let expected: Vec<_> = model
                     .range((key, Suffix(0, 0))..)
                     .take_while(|((found, _), _)| *found == key)

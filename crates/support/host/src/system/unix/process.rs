@@ -62,7 +62,8 @@ pub(crate) fn machine_memory() -> Option<u64> {
 /// Reads a number of four or eight bytes. All Macs are little-endian.
 #[cfg(target_os = "macos")]
 fn sysctl(name: &std::ffi::CStr) -> Option<u64> {
-    let (mut value, mut size) = (0_u64, size_of::<u64>());
+    let mut value = 0_u64;
+    let mut size = size_of::<u64>();
     // SAFETY: the name ends with a zero, and the system writes at most `size` bytes to `value`.
     let result = unsafe {
         libc::sysctlbyname(

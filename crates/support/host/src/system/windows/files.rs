@@ -138,8 +138,10 @@ pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
 
 pub(crate) fn space(folder: &Path) -> io::Result<Space> {
     // The name of a share must end with a backslash.
-    let (folder, mut space) = (wide(folder.join("")), Space::default());
-    let (usable, total) = (&raw mut space.usable_bytes, &raw mut space.total_bytes);
+    let folder = wide(folder.join(""));
+    let mut space = Space::default();
+    let usable = &raw mut space.usable_bytes;
+    let total = &raw mut space.total_bytes;
     // SAFETY: the name ends with a zero, and the system writes only the two numbers.
     check(unsafe { GetDiskFreeSpaceExW(folder.as_ptr(), usable, total, ptr::null_mut()) })?;
     Ok(space)

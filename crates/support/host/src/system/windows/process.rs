@@ -49,7 +49,8 @@ pub(crate) fn raise_open_file_limit() -> io::Result<()> {
 }
 
 pub(crate) fn machine_name() -> String {
-    let (mut name, mut length) = ([0; 256], 256);
+    let mut name = [0; 256];
+    let mut length = 256;
     // SAFETY: the system writes `length`, and at most so many characters.
     match check(unsafe {
         GetComputerNameExW(ComputerNameDnsHostname, name.as_mut_ptr(), &raw mut length)

@@ -97,7 +97,8 @@ impl<'a> Decryptor<'a> {
         mut params: Der<'_>,
         data: &[u8],
     ) -> Result<Vec<u8>, Error> {
-        let (mut derivation, mut cipher) = (params.enter(SEQUENCE)?, params.enter(SEQUENCE)?);
+        let mut derivation = params.enter(SEQUENCE)?;
+        let mut cipher = params.enter(SEQUENCE)?;
         if derivation.take(OID)? != PBKDF2 {
             return Err(Error::Unknown("a key derivation other than PBKDF2"));
         }
@@ -121,7 +122,8 @@ impl<'a> Decryptor<'a> {
             pbkdf2::derive(hash, iterations, salt, password.as_bytes(), &mut key);
             key
         };
-        let (kind, iv) = (cipher.take(OID)?, cipher.take(OCTETS)?);
+        let kind = cipher.take(OID)?;
+        let iv = cipher.take(OCTETS)?;
         match kind {
             AES_128 => cbc::<Aes128>(&key(16), iv, data),
             AES_192 => cbc::<Aes192>(&key(24), iv, data),
@@ -137,7 +139,8 @@ impl<'a> Decryptor<'a> {
         mut params: Der<'_>,
         data: &[u8],
     ) -> Result<Vec<u8>, Error> {
-        let (salt, iterations) = (params.take(OCTETS)?, params.number()?);
+        let salt = params.take(OCTETS)?;
+        let iterations = params.number()?;
         let hash = &digest::SHA1_FOR_LEGACY_USE_ONLY;
         let key = self.derive(hash, Purpose::Key, salt, iterations, key_size)?;
         let iv = self.derive(hash, Purpose::Iv, salt, iterations, 8)?;

@@ -21,7 +21,8 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let mut inner = Der(info.take(OCTETS).ok()?).enter(SEQUENCE).ok()?;
-    let (inner_version, secret) = (inner.take(INTEGER).ok()?, inner.take(OCTETS).ok()?);
+    let inner_version = inner.take(INTEGER).ok()?;
+    let secret = inner.take(OCTETS).ok()?;
     // The curve. The algorithm names it.
     inner.optional(EXPLICIT_0).ok()?;
     if !inner.is_empty() {

@@ -16,7 +16,8 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
         .and_then(|at| bytes.split_at_checked(at))
         .ok_or(CUT)?;
     let mut reader = Reader(content);
-    let (magic, version) = (reader.number()?, reader.number()?);
+    let magic = reader.number()?;
+    let version = reader.number()?;
     if magic == JCEKS_MAGIC {
         return Err(Error::Unknown("the format JCEKS"));
     }

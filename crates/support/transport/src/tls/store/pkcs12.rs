@@ -75,8 +75,10 @@ impl Bags {
         let mut bags = Der(content).enter(SEQUENCE)?;
         while !bags.is_empty() {
             let mut bag = bags.enter(SEQUENCE)?;
-            let (kind, value) = (bag.take(OID)?, bag.take(EXPLICIT_0)?);
-            let (mut key_id, mut is_trusted) = (None, false);
+            let kind = bag.take(OID)?;
+            let value = bag.take(EXPLICIT_0)?;
+            let mut key_id = None;
+            let mut is_trusted = false;
             let mut attributes = Der(bag.optional(SET)?.unwrap_or_default());
             while !attributes.is_empty() {
                 let mut attribute = attributes.enter(SEQUENCE)?;

@@ -83,10 +83,8 @@ fn a_password_is_checked_where_there_is_one() {
 
 #[test]
 fn the_empty_password_needs_no_setting() {
-    let (bytes, mut decryptor) = (
-        include_bytes!("../stores/empty-password.p12"),
-        Decryptor::new(None),
-    );
+    let bytes = include_bytes!("../stores/empty-password.p12");
+    let mut decryptor = Decryptor::new(None);
     let store = Store::parse(Kind::Pkcs12, bytes, &mut decryptor).unwrap();
     assert!(store.key(&mut decryptor).unwrap().is_some());
 }

@@ -57,8 +57,10 @@ struct Move {
 
 impl PlanDocument {
     pub(super) fn of(proposal: &Proposal, throttle: Option<NonZeroU64>) -> Self {
-        let (cluster, plan) = (proposal.cluster(), proposal.plan());
-        let (before, after) = (cluster.loads(), plan.loads_after(cluster));
+        let cluster = proposal.cluster();
+        let plan = proposal.plan();
+        let before = cluster.loads();
+        let after = plan.loads_after(cluster);
         let share = |load: Load| Share {
             replicas: load.replicas,
             leaders: load.leaders,
@@ -73,10 +75,8 @@ impl PlanDocument {
                 Some(broker) if broker.in_maintenance => "maintenance",
                 Some(_) => "serving",
             };
-            let (rack, after) = (
-                known.and_then(|broker| broker.rack.clone()),
-                after.get(&id).copied().unwrap_or_default(),
-            );
+            let rack = known.and_then(|broker| broker.rack.clone());
+            let after = after.get(&id).copied().unwrap_or_default();
             Broker {
                 id: id.0,
                 rack,

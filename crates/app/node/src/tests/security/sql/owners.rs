@@ -77,7 +77,8 @@ impl Sql<'_> {
             .await;
         let created: Value = serde_json::from_str(&created).unwrap();
         let id = created[0]["commandStatus"]["queryId"].as_str().unwrap();
-        let (explain, rows) = (format!("EXPLAIN {id};"), "SELECT * FROM kept;");
+        let explain = format!("EXPLAIN {id};");
+        let rows = "SELECT * FROM kept;";
         self.expect("reader", &explain, 200, r#""owner":"User:reader""#)
             .await;
         self.until("reader", rows, "998877665501").await;
@@ -181,7 +182,8 @@ impl Sql<'_> {
         self.expect("reader", &create("d"), 400, "You own 4 persistent queries")
             .await;
 
-        let (push, mut open) = ("SELECT * FROM shop EMIT CHANGES;", Vec::new());
+        let push = "SELECT * FROM shop EMIT CHANGES;";
+        let mut open = Vec::new();
         for caller in ["reader", "reader", "admin", "admin", "admin"] {
             let request = self.0.request(
                 self.1,

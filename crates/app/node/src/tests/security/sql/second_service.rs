@@ -80,7 +80,8 @@ async fn check_schema_ids(sql: &Sql<'_>) {
 async fn check_pull_limit(sql: &Sql<'_>) {
     // No buffer takes this result, so the query runs for as long as its client waits.
     let large = json!({ "sql": "SELECT EXPLODE(GENERATE_SERIES(1, 1000)), v FROM s;" });
-    let (small, mut open) = ("SELECT LEN(v) FROM s;", Vec::new());
+    let small = "SELECT LEN(v) FROM s;";
+    let mut open = Vec::new();
     for (caller, status, part) in [
         ("reader", 429, "mainstem.sql.user.max.pull.queries"),
         ("admin", 200, "100000"),

@@ -18,11 +18,10 @@ pub(super) async fn check(platform: &Platform<'_>) {
 
 /// Returns configurations of `north`, each with what its refusal must name.
 fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value, &'static str)> {
-    let (address, file) = (foreign.local_addr().unwrap(), platform.path("south/in"));
-    let (url, own_url) = (
-        format!("http://{address}"),
-        format!("http://{}", platform.service.local_addr().unwrap()),
-    );
+    let address = foreign.local_addr().unwrap();
+    let file = platform.path("south/in");
+    let url = format!("http://{address}");
+    let own_url = format!("http://{}", platform.service.local_addr().unwrap());
     let sink = |key: &str, value: &str| {
         with(
             platform.sink("north-data", "north/x"),
@@ -347,10 +346,8 @@ async fn check_allowed_resources(platform: &Platform<'_>) {
         format!("url=http://{}", platform.service.local_addr().unwrap()),
     )
     .unwrap();
-    let (class, url) = (
-        "io.confluent.connect.http.HttpSinkConnector",
-        format!("${{file:{}:url}}", secret.display()),
-    );
+    let class = "io.confluent.connect.http.HttpSinkConnector";
+    let url = format!("${{file:{}:url}}", secret.display());
     let config = json!({ "connector.class": class, "topics": "north-data", "http.api.url": url });
     platform.create("north", "north-http", &config).await;
     platform.service.set_nonblocking(true).unwrap();
@@ -461,11 +458,10 @@ async fn check_records_stay_hidden(platform: &Platform<'_>) {
 }
 
 async fn check_lost_right_and_hand_over(platform: &Platform<'_>) {
-    let (connect, sink) = (platform.connect, platform.sink("loan", "north/loan"));
-    let (configure, hand_over) = (
-        "PUT /connectors/north-loan/config",
-        "PUT /connectors/north-loan/owner",
-    );
+    let connect = platform.connect;
+    let sink = platform.sink("loan", "north/loan");
+    let configure = "PUT /connectors/north-loan/config";
+    let hand_over = "PUT /connectors/north-loan/owner";
     platform.create_topic("loan").await;
     platform
         .create("admin", "lender", &platform.source("south", "loan"))

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 impl Platform<'_> {
     /// Returns a line for each fact about the topics, connectors and subjects whose names begin with `prefix`.
     pub(super) async fn ledger(&self, prefix: &str) -> BTreeSet<String> {
-        let (admin, mut facts) = (&self.fixture.admin, BTreeSet::new());
+        let admin = &self.fixture.admin;
+        let mut facts = BTreeSet::new();
         for topic in admin
             .cluster()
             .all_topics()
@@ -59,7 +60,8 @@ impl Platform<'_> {
             .iter()
             .filter(|(name, _)| name.starts_with(prefix))
         {
-            let (config, status) = (&connector["info"]["config"], &connector["status"]);
+            let config = &connector["info"]["config"];
+            let status = &connector["status"];
             facts.insert(format!(
                 "{name}: {config} {} {}",
                 status["owner"], status["connector"]["state"]

@@ -126,10 +126,8 @@ impl Platform<'_> {
         self.wait_for_file("north/weather", "snow").await;
         self.wait_for_response("SELECT * FROM copied;", "snow")
             .await;
-        let (call, second) = (
-            "PUT /connectors/north-second/config",
-            self.sink("weather", "north/second"),
-        );
+        let call = "PUT /connectors/north-second/config";
+        let second = self.sink("weather", "north/second");
         let refusal = self
             .expect(self.connect, ("north", call), &second, 403)
             .await;

@@ -107,14 +107,12 @@ pub(super) async fn check(platform: &Platform<'_>) {
             let has_rows = ["SELECT", "PRINT"]
                 .iter()
                 .any(|word| statement.starts_with(word));
-            let (call, body) = (
-                if has_rows {
-                    "POST /query"
-                } else {
-                    "POST /ksql"
-                },
-                json!({ "ksql": statement }),
-            );
+            let call = if has_rows {
+                "POST /query"
+            } else {
+                "POST /ksql"
+            };
+            let body = json!({ "ksql": statement });
             let before = platform.ledger(&prefix).await;
             for user in USERS {
                 let may_read = user == team || (user, team) == ("viewer", "north");

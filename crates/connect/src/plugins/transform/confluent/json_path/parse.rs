@@ -9,7 +9,8 @@ use schema::data::{Decimal, Value};
 const MAX_DEPTH: usize = 64;
 
 pub(super) fn path(text: &str) -> Result<Vec<Segment>> {
-    let (mut parser, mut segments) = (Parser { rest: text.trim() }, Vec::new());
+    let mut parser = Parser { rest: text.trim() };
+    let mut segments = Vec::new();
     if !parser.eat("$") && !parser.eat("@") && !parser.rest.starts_with('[') {
         segments.push(Segment::Child(parser.name()?));
     }
@@ -181,7 +182,8 @@ impl<'a> Parser<'a> {
 
     fn pattern(&mut self) -> Result<AnchoredPattern> {
         self.require("/")?;
-        let (text, flags) = (self.until("/")?, self.take(|it| "imsx".contains(it)));
+        let text = self.until("/")?;
+        let flags = self.take(|it| "imsx".contains(it));
         let text = if flags.is_empty() {
             text.to_owned()
         } else {
@@ -240,7 +242,8 @@ impl<'a> Parser<'a> {
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let (mut units, mut rest) = (Vec::new(), text.chars());
+    let mut units = Vec::new();
+    let mut rest = text.chars();
     while let Some(mut character) = rest.next() {
         if character == '\\' {
             character = match rest.next()? {

@@ -206,7 +206,8 @@ impl Fetch {
             };
             drop(sessions);
             registration = next;
-            let (context, limits) = (self.context.clone(), self.limits.clone());
+            let context = self.context.clone();
+            let limits = self.limits.clone();
             self = Arc::new(Self {
                 context,
                 admitted,
@@ -320,7 +321,8 @@ impl Fetch {
             if cached_only(|| self.read(&mut found, places)).is_some() {
                 continue;
             }
-            let (fetch, places) = (self.clone(), places.to_vec());
+            let fetch = self.clone();
+            let places = places.to_vec();
             found = on_read_thread(move || {
                 fetch.read(&mut found, &places);
                 found

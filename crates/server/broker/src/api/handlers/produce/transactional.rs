@@ -39,7 +39,8 @@ pub(super) async fn admit(
         if adds {
             batch.append.first_sequence = FirstSequence::Zero;
         }
-        let (topic, partition) = (batch.topic.name.clone(), batch.target.clone());
+        let topic = batch.topic.name.clone();
+        let partition = batch.target.clone();
         let target = GatedPartition {
             topic,
             partition,
@@ -75,7 +76,8 @@ fn refuse(request: &mut PendingProduce, batch: &ValidBatch, code: ErrorCode) {
         context, response, ..
     } = request;
     let (code, message) = for_version(code, context.version());
-    let (topic, index) = (&batch.topic, batch.target.index);
+    let topic = &batch.topic;
+    let index = batch.target.index;
     context.connection.counters.of_topic(
         &topic.counters,
         |topic| &topic.failed_produce_requests,

@@ -83,10 +83,8 @@ impl<'a> DeadLetterBatch<'a> {
 
     /// Returns whether there was room. There always is for the first record.
     fn add(&mut self, letters: &DeadLetters, offset: Offset, (key, value): &Content) -> bool {
-        let (group, partition) = (
-            &self.source.key.group_id,
-            self.source.partition.log.partition(),
-        );
+        let group = &self.source.key.group_id;
+        let partition = self.source.partition.log.partition();
         let reason = match letters.cause {
             Cause::Rejected => "Offset rejected by client.",
             Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",

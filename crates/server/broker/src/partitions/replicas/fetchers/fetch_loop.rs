@@ -375,7 +375,8 @@ impl FetchLoop {
         let lag_time_max = self.fetcher.common.config.replica_lag_time_max_ms;
         // One time for all, so that partitions that are refused together are asked for together.
         let now = (Instant::now(), unix_ms());
-        let (mut out_of_range, mut tiered) = (Vec::new(), Vec::new());
+        let mut out_of_range = Vec::new();
+        let mut tiered = Vec::new();
         for topic in response.responses {
             for mut data in topic.partitions {
                 let key = (TopicId(topic.topic_id), data.partition_index);

@@ -184,7 +184,9 @@ pub(super) fn read(data: PartitionData, asked: &FetchPosition) -> Option<(Answer
     }
     let mut records = data.records.unwrap_or_default().into_bytes();
     let before = asked.last_epoch.unwrap_or(LeaderEpoch::NONE);
-    let (mut end, mut newest_epoch, mut is_in_order) = (asked.offset, None, true);
+    let mut end = asked.offset;
+    let mut newest_epoch = None;
+    let mut is_in_order = true;
     for batch in Batches::new(records.clone()) {
         let Ok(batch) = batch else { return refused };
         let epoch = batch.partition_leader_epoch;

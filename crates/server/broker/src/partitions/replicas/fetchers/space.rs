@@ -34,7 +34,9 @@ impl PausedMoves {
         partitions: impl Iterator<Item = &'a Arc<FollowerPartition>>,
         state: &ReplicationState,
     ) -> Room {
-        let (mut rooms, mut paused, mut bytes) = (BTreeMap::new(), BTreeSet::new(), u64::MAX);
+        let mut rooms = BTreeMap::new();
+        let mut paused = BTreeSet::new();
+        let mut bytes = u64::MAX;
         let mut newly_paused = None;
         for followed in partitions.filter(|followed| followed.is_moving()) {
             let log = &followed.log;

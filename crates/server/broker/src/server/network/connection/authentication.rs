@@ -117,7 +117,8 @@ impl Connection<'_> {
             .as_mut()
             .expect("the session has claimed the frame");
         let (response, progress) = session.respond(frame, &self.context.services.node).await;
-        let (mechanism, is_authenticated) = (session.mechanism(), session.is_authenticated());
+        let mechanism = session.mechanism();
+        let is_authenticated = session.is_authenticated();
         let (delay, time) = self
             .listener()
             .map(|listener| (listener.failure_delay, listener.timeout))

@@ -220,7 +220,8 @@ fn the_quotas_of_an_entity_change_together_or_not_at_all() {
             .error_code
             == 0
     };
-    let (user, rate) = ([("user", "a")], ("producer_byte_rate", Some(5.0)));
+    let user = [("user", "a")];
+    let rate = ("producer_byte_rate", Some(5.0));
     assert!(alter(
         &user,
         &[rate, ("request_percentage", Some(0.5))],

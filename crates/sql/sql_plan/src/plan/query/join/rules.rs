@@ -174,7 +174,8 @@ pub(super) fn check_types(
         )
     };
     let is_stream = left.stage.kind == SourceKind::Stream;
-    let (left, right) = (kind(left, &criteria.left)?, kind(right, &criteria.right)?);
+    let left = kind(left, &criteria.left)?;
+    let right = kind(right, &criteria.right)?;
     if left == right {
         return Ok(());
     }

@@ -27,8 +27,10 @@ impl Clause<'_> {
         keys: &[Criteria],
         rest: &[Expression],
     ) -> Result<Side> {
-        let (names, options) = (self.names, &self.names.options);
-        let (mut left_keys, mut right_keys) = (Vec::new(), Vec::new());
+        let names = self.names;
+        let options = &self.names.options;
+        let mut left_keys = Vec::new();
+        let mut right_keys = Vec::new();
         for criteria in keys {
             let (first, second) = self.comparable(&left, &right, criteria)?;
             left_keys.push(first);
@@ -72,7 +74,8 @@ impl Clause<'_> {
         );
 
         let key = self.suggested_key(&left, keys);
-        let (mut left, mut right) = (self.input(left, "Left"), self.input(right, "Right"));
+        let mut left = self.input(left, "Left");
+        let mut right = self.input(right, "Right");
         let grace = self
             .join
             .within
@@ -107,7 +110,8 @@ impl Clause<'_> {
         matching: &Matching,
         time: &Expression,
     ) -> Result<Side> {
-        let (names, options) = (self.names, &self.names.options);
+        let names = self.names;
+        let options = &self.names.options;
         if !is_event_time(
             &names.internal(&names.qualified(time, "AS OF", &[])?),
             &left.stage.step,
@@ -118,11 +122,10 @@ impl Clause<'_> {
             return Err(Error::new("FOR SYSTEM_TIME AS OF needs a table with a topic, or a deduplication that keeps the last row.")
                 .advise("Store the subquery with CREATE TABLE ... AS SELECT."));
         }
-        let (key, right_columns) = (
-            self.suggested_key(&left, &matching.keys),
-            right.stage.columns.clone(),
-        );
-        let (mut left, right) = (self.input(left, "Left"), self.input(right, "Right"));
+        let key = self.suggested_key(&left, &matching.keys);
+        let right_columns = right.stage.columns.clone();
+        let mut left = self.input(left, "Left");
+        let right = self.input(right, "Right");
         let keys: Vec<Expression> = matching
             .keys
             .iter()
@@ -168,10 +171,8 @@ impl Clause<'_> {
         right: &Side,
         criteria: &Criteria,
     ) -> Result<(Expression, Expression)> {
-        let (first, second) = (
-            self.names.internal(&criteria.left),
-            self.names.internal(&criteria.right),
-        );
+        let first = self.names.internal(&criteria.left);
+        let second = self.names.internal(&criteria.right);
         let kinds = (
             kind_of(&first, &left.stage.columns, self.functions)?,
             kind_of(&second, &right.stage.columns, self.functions)?,
@@ -193,7 +194,8 @@ impl Clause<'_> {
         left: &[TimeColumn],
         right: &[TimeColumn],
     ) -> Result<[Option<i64>; 2]> {
-        let (options, within) = (&self.names.options, self.join.within);
+        let options = &self.names.options;
+        let within = self.join.within;
         if within.is_some() {
             check_within(self, (SourceKind::Stream, SourceKind::Stream))?;
         }
@@ -243,7 +245,8 @@ impl Clause<'_> {
 
     /// Leaves out the columns of a side that no clause of the query reads.
     fn input(&self, side: Side, name: &str) -> OperatorInput<'_> {
-        let (query, mut unread) = (self.query, Vec::new());
+        let query = self.query;
+        let mut unread = Vec::new();
         let parts: Vec<&Expression> = query
             .selected_values()
             .chain(query.clause_values())
@@ -289,7 +292,8 @@ impl Clause<'_> {
         operator: Operator,
         expressions: Vec<Expression>,
     ) -> Result<Stage> {
-        let (mut left, right) = (left.finish()?, right.finish()?);
+        let mut left = left.finish()?;
+        let right = right.finish()?;
         left.columns.extend(right.columns);
         let both = Stage {
             step: Step::union(format!("{}/Sides", self.context), left.step, right.step),
