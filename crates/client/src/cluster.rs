@@ -174,6 +174,7 @@ impl Cluster {
                     silence,
                 })
             };
+
             let any = any_broker();
             let any_for_members = any_broker();
             let cluster = Self(Arc::new(Inner {
@@ -185,6 +186,7 @@ impl Cluster {
                 outage: Arc::default(),
                 lookups: Arc::default(),
             }));
+
             let mut retry = Retry::within(cluster.config(), cluster.config().bootstrap_timeout);
             loop {
                 match cluster.refresh(&[], OnUnknownTopic::Fail).await {
@@ -279,6 +281,7 @@ impl Cluster {
         } else {
             known
         };
+
         if let Some(connection) = slot.open() {
             let mut others = addresses;
             others.retain(|address| address.to_string() != **connection.address());
@@ -290,6 +293,7 @@ impl Cluster {
             }
             return Ok(connection);
         }
+
         if let Some(error) = slot.resting(&addresses, Instant::now()) {
             return Err(error);
         }
@@ -430,17 +434,20 @@ impl Cluster {
             }
             return Err(Error::UnknownBroker(id));
         };
+
         let address = &broker.address;
         let tried = std::slice::from_ref(address);
         if let Some(error) = slot.resting(tried, Instant::now()) {
             return Err(error);
         }
+
         let peer = Peer::new(&self.0.any.silence, Some(id));
         let opened = tokio::select! {
             biased;
             opened = self.0.dialer.open(address) => opened,
             () = peer.until_gone(Duration::ZERO) => Err(Error::Disconnected { address: address.to_string().into() }),
         };
+
         match opened {
             Ok(connection) => {
                 let connection = connection.with_peer(peer);
@@ -614,6 +621,7 @@ impl Cluster {
             }
             Ok(response)
         };
+
         let result = result
             .await
             .and_then(|response| match ErrorCode(response.error_code) {
@@ -624,6 +632,7 @@ impl Cluster {
                 ErrorCode::NONE => Ok(response),
                 code => Err(Error::refused("metadata", code.0, None)),
             });
+
         let response = match result {
             Ok(response) => response,
             Err(error) => {
@@ -635,6 +644,7 @@ impl Cluster {
             }
         };
         self.outage().on_response();
+
         let mut metadata = self
             .0
             .metadata
@@ -845,6 +855,7 @@ async fn first_to_connect(
             (nth, dialer.open(&address).await)
         }));
     }
+
     let mut worst: Option<((bool, u32), Error)> = None;
     while let Some(attempt) = attempts.join_next().await {
         let Ok((nth, result)) = attempt else { continue };

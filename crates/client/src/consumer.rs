@@ -183,6 +183,7 @@ impl Consumer {
             for (at, span) in look_up(&admin, config.isolation, partitions, end).await {
                 found.push((at, span?));
             }
+
             for (at, start) in partitions {
                 if let (Start::Offset(offset), OnOutOfRange::Fail) =
                     (*start, config.on_out_of_range)
@@ -194,6 +195,7 @@ impl Consumer {
                     }
                 }
             }
+
             let mut state = self.state();
             for (at, (first, stop_at)) in found {
                 state.place(at, Some(first.into()), stop_at);
@@ -268,6 +270,7 @@ impl Consumer {
                     return Ok(None);
                 }
             }
+
             match self.look(wanted.find, wanted.change) {
                 PollStep::Found(found) => return Ok(Some(found)),
                 PollStep::Again => {}
@@ -300,6 +303,7 @@ impl Consumer {
         if let Some(error) = state.errors.pop_front() {
             return PollStep::Fail(error);
         }
+
         if self.is_of_listener {
             state.follow_group_in_listener();
         } else {
@@ -326,16 +330,19 @@ impl Consumer {
                 Err(error) => return PollStep::FailAgain(error),
             }
         }
+
         if let Some(error) = state.unreadable() {
             return PollStep::FailAgain(error);
         }
         if let Some(found) = find(&mut state) {
             return PollStep::Found(found);
         }
+
         let now = state.work();
         if state.has_news() {
             return PollStep::Again;
         }
+
         // Only polls of the program commit offsets, not those of a listener.
         let group = state.group.as_ref().filter(|_| !self.is_of_listener);
         let commits_at = group.and_then(Group::wake_at);

@@ -550,6 +550,7 @@ mod tests {
         let api = ApiKey::Fetch;
         let after = Duration::from_secs(1);
         let code = ErrorCode::NOT_CONTROLLER;
+
         for error in [
             transport::Error::Connect {
                 address: address(),

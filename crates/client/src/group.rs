@@ -186,6 +186,7 @@ impl<P: Protocol> Member<P> {
             rebalance_timeout: config.rebalance_timeout.min(FOREVER),
             leaves_because: "the member was closed",
         };
+
         let settings = classic::Settings {
             heartbeat_interval: config.heartbeat_interval.min(FOREVER),
             instance_id: config.instance_id.clone(),
@@ -225,11 +226,13 @@ impl<P: Protocol> Member<P> {
             self.standing = MemberState::Outside;
             let _ = self.commands.send(Command::Enter);
         }
+
         loop {
             let Some(news) = self.news.recv().await else {
                 // The task ends only with its runtime.
                 return std::future::pending().await;
             };
+
             match news {
                 Notification::Prepare(preparation) if self.standing == MemberState::Joined => {
                     self.preparation = Some(preparation);

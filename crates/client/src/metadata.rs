@@ -170,16 +170,19 @@ impl Metadata {
                 responses.push((name, Err(code)));
             }
         }
+
         let mut brokers: BTreeMap<NodeId, Broker> = response
             .brokers
             .iter()
             .filter_map(read_broker)
             .map(|broker| (broker.id, broker))
             .collect_map();
+
         // A broker that has just started names no brokers. Keep those that are known.
         if brokers.is_empty() {
             brokers.clone_from(&self.brokers);
         }
+
         let next = Self {
             cluster_id: response.cluster_id.as_ref().map(String::from),
             controller: known(response.controller_id),
@@ -234,6 +237,7 @@ fn read_topic(
     let mut partitions: Vec<Partition> = responded.partitions.iter().map(read_partition).collect();
     partitions.cold_sort_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
+
     // Ignore partitions after a gap, because the position in the list must be the index.
     let whole = partitions
         .iter()
@@ -241,6 +245,7 @@ fn read_topic(
         .take_while(|(partition, index)| partition.index == *index)
         .count();
     partitions.truncate(whole);
+
     for partition in &mut partitions {
         let known = before.and_then(|topic| topic.partition(partition.index));
         if let Some(known) = known.filter(|known| {
@@ -249,6 +254,7 @@ fn read_topic(
             *partition = known.clone();
         }
     }
+
     Topic {
         name,
         id,
@@ -305,6 +311,7 @@ mod tests {
             partitions,
             ..Default::default()
         };
+
         let broker = MetadataResponseBroker {
             node_id: 1,
             host: "h".into(),
@@ -407,6 +414,7 @@ mod tests {
             host: "h".to_owned(),
             port: 9093,
         };
+
         for (at, leader, leader_epoch, expected) in [
             (0, 2, 6, Some(2)),
             (0, 1, 6, Some(1)),

@@ -206,6 +206,7 @@ impl Producer {
                 partitions,
             )?);
         }
+
         match self.try_append(None, &addressed) {
             Ok(delivery) => Ok(delivery),
             Err(reason) => self.append_or_wait(&addressed, reason, waited).await,
@@ -225,6 +226,7 @@ impl Producer {
                 choose(&unplaced(record, partitions))
             });
         }
+
         let mut wake = false;
         let mut stopped = None;
         let mut taken = 0;
@@ -241,6 +243,7 @@ impl Producer {
                 taken += 1;
             }
         }
+
         if wake {
             self.shared.wake.notify_one();
         }
@@ -270,6 +273,7 @@ impl Producer {
                     partitions,
                 )?);
             }
+
             match self.try_append(None, &addressed) {
                 Ok(_) => {}
                 Err(AppendError::Failed(error)) => return Err(error),
@@ -333,6 +337,7 @@ impl Producer {
                         }
                     }
                 }
+
                 match self.try_append(entry.as_ref().map(|entry| entry.ticket.number), addressed) {
                     Ok(delivery) => return Ok(delivery),
                     Err(again) => reason = again,
@@ -578,6 +583,7 @@ impl Sender {
                     connection.hang_up();
                 }
             }
+
             let connected = self.connections.len();
             self.connections
                 .retain(|_, connection| connection.is_open());
@@ -585,6 +591,7 @@ impl Sender {
                 // With `acks=0`, nothing else shows that a broker is not the leader.
                 self.refresh.want();
             }
+
             let lapsed = self
                 .shared
                 .session()
@@ -605,16 +612,19 @@ impl Sender {
                 };
                 (drained, request, accumulator.wake_at(now))
             };
+
             // An empty transaction ends without a request.
             self.shared.settled.notify_waiters();
             if let Some(request) = request {
                 self.send_to_coordinator(request);
             }
+
             self.start(now, drained);
             let doubtful_at = self.flights.doubtful_at(self.refresh.last());
             if doubtful_at.is_some_and(|at| at <= now) {
                 self.refresh.want();
             }
+
             let refresh_at = if self.refreshing {
                 None
             } else {
@@ -658,6 +668,7 @@ impl Sender {
             self.shared.cluster.staleness().expect_no_news();
             self.refresh.want();
         }
+
         for (node, batches) in drained.requests {
             self.produce(node, batches);
         }
@@ -670,6 +681,7 @@ impl Sender {
             {
                 self.refresh.want();
             }
+
             let waits = self
                 .unreachable
                 .get(&node)
@@ -686,6 +698,7 @@ impl Sender {
                 }));
             }
         }
+
         if drained.wants_identity && !self.asking_identity {
             self.asking_identity = true;
             let cluster = self.shared.cluster.clone();
@@ -693,6 +706,7 @@ impl Sender {
                 JobResult::Identity(request_producer_id(&cluster).await)
             }));
         }
+
         if !drained.leaderless.is_empty() {
             self.refresh.want();
         }
@@ -759,6 +773,7 @@ impl Sender {
                 }
                 Ok(SentRequest::Pending(pending))
             });
+
         let sent_at = Instant::now();
         let flight = (self.shared.config.idempotent || acks == Acks::None).then(|| {
             let partitions = batches
@@ -781,6 +796,7 @@ impl Sender {
                     throttled,
                 }
             };
+
             match sent {
                 Ok(SentRequest::WithoutResponse(request)) => {
                     let written = request.written().await;
@@ -854,6 +870,7 @@ impl Sender {
                 records: Some(batch.encode()),
             });
         }
+
         let timeout = self
             .shared
             .cluster
@@ -1020,6 +1037,7 @@ async fn request_producer_id(cluster: &Cluster) -> Result<Identity, Error> {
         ..Default::default()
     };
     let mut retry = Retry::new(cluster.config());
+
     loop {
         let result = async {
             let response = cluster.any().await?.request(&request).await?;
@@ -1066,6 +1084,7 @@ fn match_responses(
                 .find(|p| p.index == batch.partition())
         });
         let subject = format!("{}-{}", batch.topic(), batch.partition());
+
         let Some(p) = partition else {
             return Err(Error::refused(
                 subject,
@@ -1073,6 +1092,7 @@ fn match_responses(
                 Some("the response leaves it out"),
             ));
         };
+
         if p.current_leader.leader_id >= 0 {
             hints.push(LeaderHint {
                 at: TopicPartition {
@@ -1083,12 +1103,14 @@ fn match_responses(
                 leader_epoch: p.current_leader.leader_epoch,
             });
         }
+
         crate::admin::check(subject, p.error_code, p.error_message.as_deref())?;
         Ok(Ack {
             base_offset: (p.base_offset >= 0).then_some(p.base_offset),
             log_append_time: (p.log_append_time_ms >= 0).then_some(p.log_append_time_ms),
         })
     };
+
     let outcomes: Vec<_> = batches.iter().map(&mut outcome_of).collect();
     (batches.into_iter().zip(outcomes).collect(), hints)
 }

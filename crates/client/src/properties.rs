@@ -140,6 +140,7 @@ impl Properties {
                 let reason = "an idempotent producer must be able to repeat requests";
                 return conflict("retries", "enable.idempotence", reason);
             }
+
             if producer.acks != producer::Acks::All {
                 return conflict(
                     "enable.idempotence",
@@ -147,6 +148,7 @@ impl Properties {
                     "an idempotent producer needs `acks=all`",
                 );
             }
+
             if producer.max_in_flight > 5 {
                 let key = "max.in.flight.requests.per.connection";
                 return conflict(
@@ -156,6 +158,7 @@ impl Properties {
                 );
             }
         }
+
         let one_attempt = producer.linger.saturating_add(client.request_timeout);
         if self.get("delivery.timeout.ms").is_some() {
             if producer.delivery_timeout < one_attempt {
@@ -214,6 +217,7 @@ impl Properties {
                      broker's assignors with `group.remote.assignor`",
                 ),
             ];
+
             if let Some((key, reason)) = of_broker
                 .into_iter()
                 .find(|(key, _)| self.get(key).is_some())
@@ -221,12 +225,14 @@ impl Properties {
                 return conflict(key, "group.protocol", reason);
             }
         }
+
         if self.get("heartbeat.interval.ms").is_some()
             && consumer.heartbeat_interval >= consumer.session_timeout
         {
             let reason = "the first must be smaller, so that several heartbeats fit into a session";
             return conflict("heartbeat.interval.ms", "session.timeout.ms", reason);
         }
+
         let stores_by_hand = self
             .get("enable.auto.offset.store")
             .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"));
@@ -263,6 +269,7 @@ impl Properties {
                 notices.push(Notice::new(key, *reason));
             }
         }
+
         fill(config::SETTINGS, &self.0, client)?;
         notices.extend(transport::settings::apply(
             &self.0,

@@ -35,6 +35,7 @@ impl Retry {
             return Err(error);
         }
         self.failures += 1;
+
         let wait = self.backoff.wait(self.failures, rand::random());
         if wait < self.remaining() {
             tracing::debug!(%error, ?wait, "will try again");
@@ -44,6 +45,7 @@ impl Retry {
                 return Ok(());
             }
         }
+
         Err(match self.failures {
             1 => error,
             _ => Error::GaveUp {
@@ -97,10 +99,12 @@ mod tests {
             },
             ..Config::new(Vec::new())
         };
+
         let mut retry = Retry::within(&config, 5 * wait);
         let failed = Error::Awaited {
             what: "an answer".to_owned(),
         };
+
         // The thread is away for longer than the call may last.
         let away = async || std::thread::sleep(10 * wait);
         let (next, ()) = tokio::join!(retry.after(failed), away());

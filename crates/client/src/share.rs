@@ -339,6 +339,7 @@ impl ShareConsumer {
             }
             Acknowledgement::Explicit => {}
         }
+
         self.hand_over_acknowledgements();
         let deadline = Instant::now() + timeout.min(FOREVER);
         loop {
@@ -348,12 +349,14 @@ impl ShareConsumer {
             if let Some(error) = self.refused() {
                 return Err(error);
             }
+
             if let Some(batch) = self.next_ready() {
                 // Send acknowledgements while the program works on records that were already fetched.
                 self.send_acknowledgements_now();
                 self.work();
                 return Ok(Some(batch));
             }
+
             self.work();
             if self.errors.is_empty() && self.ready.is_empty() && !self.wait(deadline).await {
                 return Ok(None);
@@ -456,6 +459,7 @@ impl ShareConsumer {
                     .iter_mut()
                     .for_each(|held| held.in_flight.accept_rest());
             }
+
             self.hand_over_acknowledgements();
             // A session has one request at a time.
             while self.brokers.values().any(|link| link.busy) && self.wait(deadline).await {}
@@ -463,6 +467,7 @@ impl ShareConsumer {
             for node in links {
                 self.close_session(node);
             }
+
             while self.brokers.values().any(|link| link.busy) && self.wait(deadline).await {}
             self.desired_state
                 .send_modify(|desired| desired.leave = true);
@@ -528,6 +533,7 @@ impl ShareConsumer {
             if chunk.locked_until <= Instant::now() {
                 continue;
             }
+
             let (batches, unreadable) = self.open(&chunk);
             let offsets = batches
                 .iter()
@@ -549,6 +555,7 @@ impl ShareConsumer {
                 id,
                 in_flight,
             });
+
             if gives {
                 return Some(AcquiredBatch {
                     at,
@@ -585,6 +592,7 @@ impl ShareConsumer {
                 }
                 Err(error) => ((next, i64::MAX), error),
             };
+
             // One of them is enough for an error message.
             if unreadable.is_empty() {
                 self.errors.push_back(Error::Records {
@@ -595,6 +603,7 @@ impl ShareConsumer {
             }
             unreadable.push(range);
         }
+
         unreadable.cold_sort();
         (batches, unreadable)
     }
@@ -605,15 +614,18 @@ impl ShareConsumer {
         while let Some(done) = self.jobs.try_join_next() {
             self.take(now, done);
         }
+
         let wanted = self.wanted();
         for node in wanted.keys() {
             self.brokers.entry(*node).or_default();
         }
+
         let nodes: Vec<NodeId> = self.brokers.keys().copied().collect();
         for node in nodes {
             let wanted = wanted.get(&node).cloned().unwrap_or_default();
             self.work_with(now, node, &wanted);
         }
+
         if !self.refreshing && self.refresh.due_at() <= now {
             self.refreshing = true;
             let topics: Vec<Arc<str>> = self
@@ -637,6 +649,7 @@ impl ShareConsumer {
         if link.busy || link.blocked_until.is_some_and(|until| until > now) {
             return;
         }
+
         let fetches = self.ready.is_empty() && !wanted.is_empty();
         let rides_along = fetches
             && !link.is_urgent
@@ -720,6 +733,7 @@ impl ShareConsumer {
                 tokio::task::yield_now().await;
                 return false;
             }
+
             let refresh_at = if self.refreshing {
                 None
             } else {
@@ -775,6 +789,7 @@ impl ShareConsumer {
                         .backoff
                         .wait(link.failures, rand::random()),
                 );
+
                 if matches!(error, Error::Encode { .. }) {
                     // Nothing was sent.
                     self.errors.push_back(error.clone());
@@ -786,6 +801,7 @@ impl ShareConsumer {
                         self.errors.push_back(error.clone());
                     }
                 }
+
                 self.refresh.want();
                 self.lose(&sent, &error);
                 return;
@@ -794,6 +810,7 @@ impl ShareConsumer {
         (link.failures, link.blocked_until) = (0, None);
         link.session.on_response();
         self.lock = response.lock.or(self.lock);
+
         let locked_until = now + self.lock.unwrap_or(Duration::from_secs(30));
         let topics = self.topics();
         let name =
@@ -801,6 +818,7 @@ impl ShareConsumer {
         let mut hints = Vec::new();
         let mut acknowledged: BTreeMap<IdPartition, Result<(), Error>> =
             sent.keys().map(|at| (*at, Ok(()))).collect_map();
+
         for partition in response.partitions {
             let Some(at) = name(partition.at) else {
                 continue;
@@ -813,6 +831,7 @@ impl ShareConsumer {
                 acquired,
                 records,
             } = partition;
+
             if let Some((leader, leader_epoch)) = leader {
                 hints.push(LeaderHint {
                     at: at.clone(),
@@ -820,6 +839,7 @@ impl ShareConsumer {
                     leader_epoch,
                 });
             }
+
             if let Some(known) = acknowledged.get_mut(&id) {
                 *known = outcome;
             }
@@ -837,6 +857,7 @@ impl ShareConsumer {
                 }),
             }
         }
+
         for (id, outcome) in acknowledged {
             if outcome.as_ref().is_err_and(Error::needs_metadata) {
                 self.refresh.want();

@@ -107,6 +107,7 @@ impl SilenceDetector {
                     self.learn_brokers(named);
                     return self.remove(gone, now);
                 }
+
                 let mut others: Vec<_> = known
                     .brokers
                     .keys()
@@ -177,6 +178,7 @@ impl SilenceDetector {
         else {
             return;
         };
+
         let detector = self.clone();
         let known = known.clone();
         tokio::spawn(boxed(async move {
@@ -295,6 +297,7 @@ impl Peer {
         if !self.has_witness(&known) {
             return std::future::pending().await;
         }
+
         let sent_at = Instant::now();
         let found_by_others = async {
             loop {
@@ -304,6 +307,7 @@ impl Peer {
                 }
             }
         };
+
         let found_here = async {
             let overdue_after = expected_after.saturating_add(OVERDUE_AFTER);
             if expected_after > idle::PROBE_INTERVAL && self.is_identified() {
@@ -320,6 +324,7 @@ impl Peer {
             } else {
                 sleep(overdue_after).await;
             }
+
             let suspects = self.candidates().clone();
             self.detector.clone().until_gone(suspects, known).await;
         };

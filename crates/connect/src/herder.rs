@@ -151,6 +151,7 @@ impl Connector {
             restarts,
             limit,
         } = new;
+
         let task = |(config, status)| Task {
             config,
             status,
@@ -440,6 +441,7 @@ impl Herder {
             restarts,
             limit,
         } = new;
+
         let state = target.initial_state();
         let (tasks, topics) = self
             .connectors
@@ -522,6 +524,7 @@ impl Herder {
         if before == target {
             return Ok(Vec::new());
         }
+
         let ids = (0..connector.tasks.len()).map(|task| TaskId {
             connector: name.to_owned(),
             task,
@@ -567,6 +570,7 @@ impl Herder {
             connector.status = State::Restarting.into();
             actions.push(self.start_connector(name));
         }
+
         for task in (0..failed.len()).filter(|task| includes_tasks && failed[*task]) {
             let id = TaskId {
                 connector: name.to_owned(),
@@ -644,6 +648,7 @@ impl Herder {
         else {
             return Vec::new();
         };
+
         let tasks = match tasks.and_then(|tasks| within_limit(name, tasks, connector.limit)) {
             Ok(tasks) => tasks,
             Err(trace) => {
@@ -651,6 +656,7 @@ impl Herder {
                 return Vec::new();
             }
         };
+
         // Tasks of an earlier configuration have other converters or transformations, perhaps.
         let is_same_config = std::mem::replace(&mut connector.has_task_configs, true);
         let nothing = "the connector has found no work, so it has no tasks";
@@ -664,6 +670,7 @@ impl Herder {
             trace,
             ..state.into()
         };
+
         let mut actions = Vec::new();
         for task in tasks.len()..connector.tasks.len() {
             actions.push(Action::StopTask(TaskId {
@@ -671,6 +678,7 @@ impl Herder {
                 task,
             }));
         }
+
         connector.tasks.truncate(tasks.len());
         let mut new = Vec::new();
         for (place, config) in tasks.into_iter().enumerate() {
@@ -687,11 +695,13 @@ impl Herder {
                     timer: RestartTimer::new(connector.restarts, now),
                 }),
             }
+
             new.push(TaskId {
                 connector: name.to_owned(),
                 task: place,
             });
         }
+
         actions.extend(
             new.iter()
                 .map(|id| self.start_task(now, id, State::Unassigned)),

@@ -72,6 +72,7 @@ fn options(config: &Config) -> web::ServerOptions {
         .chain(listener)
         .filter(|host| !host.is_empty())
         .collect();
+
     let origins = config
         .string("access.control.allow.origin")
         .split(',')
@@ -116,6 +117,7 @@ fn router(connect: Connect, address: SocketAddr) -> Routes {
     let port = config
         .optional_int("rest.advertised.port")
         .unwrap_or(address.port().into());
+
     // Only the empty value is accepted, which turns `/admin` off.
     let has_admin = !config.settings().contains_key("admin.listeners");
     let api = Api {

@@ -43,6 +43,7 @@ pub(crate) async fn run(
             .expect("the stored names differ");
         carry_out(&mut worker, &herder, actions, None);
     }
+
     loop {
         let next_tick = herder.next_tick(Instant::now());
         let tick = async {

@@ -90,6 +90,7 @@ impl Fingerprint {
                 checksum = checksum.wrapping_mul(31).wrapping_add(term);
             }
         }
+
         Self {
             offset: record.offset,
             checksum,

@@ -37,6 +37,7 @@ fn has_marker(value: &Value) -> bool {
         Value::Timestamp(millis) => Value::Int64(*millis).as_f64(),
         other => other.as_f64(),
     };
+
     match value {
         Value::String(text) => [PLACEHOLDER, IN_BASE64, IN_HEX, AS_UUID].contains(&text.as_str()),
         Value::Bytes(bytes) => bytes.as_slice() == marker,

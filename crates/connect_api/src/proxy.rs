@@ -56,6 +56,7 @@ impl ProxyKeys {
                 )),
             };
         };
+
         if address.contains('@') {
             return Err(refusal(
                 self.address,
@@ -65,6 +66,7 @@ impl ProxyKeys {
                 ),
             ));
         }
+
         let port = match self
             .port
             .and_then(|key| Some((key, config.non_empty_string(key)?)))
@@ -75,6 +77,7 @@ impl ProxyKeys {
             ),
             None => None,
         };
+
         let password = config
             .password(self.password)
             .map_or("", |password| password.reveal());

@@ -125,6 +125,7 @@ mod tests {
             })
             .err()
         };
+
         for key in [
             "bootstrap.servers",
             "metadata.broker.list",
@@ -133,6 +134,7 @@ mod tests {
         ] {
             assert!(refusal(key).is_some(), "{key}");
         }
+
         assert!(refusal("linger.ms").is_none());
         assert!(require_path("a").is_ok());
     }

@@ -116,6 +116,7 @@ mod tests {
                 .contains("index 2, but its poll has 2")
         );
         assert_eq!(ends(0, TransactionContext::abort).unwrap(), [(0, Abort)]);
+
         let both = |context: &mut TransactionContext| {
             context.commit_after(0);
             context.abort();

@@ -119,6 +119,7 @@ impl Records {
                 "set exactly one of `quickstart`, `schema.string` and `schema.filename`".to_owned();
             return Err(Finding::new(given.last().unwrap_or(&"quickstart"), message));
         };
+
         let of_schema =
             |text: &str| RandomAvro::new(text).map(|schema| Self::Schema(schema.into()));
         let value = config.string(key);
@@ -160,6 +161,7 @@ impl Records {
             }
             Self::Schema(_) => schema.fields(),
         };
+
         let fields = || fields.into_iter().flatten();
         let found = fields()
             .enumerate()
@@ -236,6 +238,7 @@ impl Task {
             Records::Schema(records) => records.record(&mut random).map_err(Error::new)?,
         };
         self.made += 1;
+
         let key = match (
             self.key.and_then(|index| value.as_struct()?.get(index)),
             &self.records,
@@ -245,6 +248,7 @@ impl Task {
             }
             (key, _) => key.cloned().unwrap_or(Value::Null),
         };
+
         let mut record = Record::new(self.topic.clone(), Data::new(self.schema.clone(), value));
         record.key = Data::new(self.key_schema.clone(), key);
         Ok(SourceRecord {
@@ -262,17 +266,20 @@ impl Task {
             sleep(POLL_TIMEOUT).await;
             return Ok(Vec::new());
         }
+
         let mut count = left.min(BATCH);
         if self.max_interval > 0 {
             let pause = Duration::from_millis(rand::rng().random_range(0..=self.max_interval));
             sleep(pause).await;
             count = 1;
         }
+
         let mut records = vec![self.next()?];
         if let Records::Schema(schema) = &self.records {
             // A schema can ask for large records.
             count = count.min(room.0 / schema.last_size().max(1));
         }
+
         for _ in 1..count {
             records.push(self.next()?);
         }

@@ -152,6 +152,7 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
         int("connection.timeout.ms", 10_000, "Maximum time to connect.").at_least(1).importance(Low),
         int("read.timeout.ms", 60_000, "Maximum time for a request.").at_least(1).importance(Low),
     ];
+
     let policy = Policy::new()
         .obey(["elastic.https.*"])
         .without_effect(

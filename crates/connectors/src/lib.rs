@@ -65,6 +65,7 @@ pub fn all() -> Vec<ConnectorPlugin> {
         http::aiven_sink(),
         http::source(),
     ]);
+
     // A mirror changes the topics, groups and ACLs of a whole cluster, so no list of resources limits it.
     all.into_iter()
         .map(ConnectorPlugin::declaring_resources)

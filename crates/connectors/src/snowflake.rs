@@ -123,6 +123,7 @@ fn plugin(class: &str, defaults: Defaults) -> ConnectorPlugin {
             .at_most(600_000)
             .importance(Low),
     ];
+
     let definition = ConfigDef::of([keys, api::PROXY.keys()].concat()).with_policy(policy());
     ConnectorPlugin::sink(
         format!("com.snowflake.kafka.connector.{class}"),

@@ -30,6 +30,7 @@ A parameter stands behind `?` in `connection.url`, or is a setting with the pref
 from the URL, too. A refused parameter is accepted with a value that asks for what the connector does anyway.
 "
     .to_owned();
+
     for (name, dialect) in [
         ("PostgreSQL", Dialect::Postgres),
         ("MySQL and MariaDB", Dialect::Mysql),
@@ -37,11 +38,13 @@ from the URL, too. A refused parameter is accepted with a value that asks for wh
     ] {
         page += &format!("\n### {name}\n\n{}", parameters::to_markdown(dialect));
     }
+
     let path =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/connector-settings.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();
     }
+
     let is_fresh = fs::read_to_string(&path).is_ok_and(|committed| committed == page);
     assert!(
         is_fresh,

@@ -35,6 +35,7 @@ pub(crate) fn with_conditions(
             else {
                 continue;
             };
+
             if values.iter().any(|it| it.eq_ignore_ascii_case(value)) {
                 continue;
             }

@@ -282,6 +282,7 @@ impl Sink {
                 );
             }
         }
+
         self.has_stopped = true;
         let mut reply = SinkReply::default();
         let now_ms = now_ms();
@@ -305,8 +306,10 @@ impl Sink {
                 }
             }
         }
+
         self.has_stopped = !reply.rejected.is_empty() && !self.plan.tolerates_errors;
         self.limit_memory()?;
+
         // Dead letters go first, since a commit passes their records for ever. The timer brings the next call, which shows an outage.
         if reply.rejected.is_empty() || self.has_stopped {
             self.commit(&*store).or_else(|error| {
@@ -317,6 +320,7 @@ impl Sink {
                 }
             })?;
         }
+
         let rewind = |(at, partition): (&TopicPartition, &mut Partition)| {
             Some((at.clone(), partition.rewind.take()?))
         };
@@ -342,6 +346,7 @@ impl Sink {
             memory -= largest.memory();
             largest.spill()?;
         }
+
         if self
             .partitions
             .values()

@@ -145,6 +145,7 @@ impl Location {
             }
             .join(path))
         };
+
         match text.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => at("file:", path),
             Some(("file", _)) => Err(format!(

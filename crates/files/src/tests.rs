@@ -99,6 +99,7 @@ impl Source {
                 );
             }
         }
+
         self.task.delivered(&offsets).await.unwrap();
         self.offsets.extend(offsets);
         self.offsets

@@ -324,6 +324,7 @@ impl Codec {
         if let (true, SchemaId::Id(id)) = (key.is_for_writing, id) {
             self.registry.check_writable(id)?;
         }
+
         let definition = definition(&*self.registry, id)?;
         if definition.format != self.format {
             let found = definition.format;
@@ -332,6 +333,7 @@ impl Codec {
                 "the schema {id} of the record is {found} and not {wanted}"
             )));
         }
+
         let parsed = Arc::new(self.parse(&definition, &key)?);
         self.parsed.put(key, Arc::clone(&parsed));
         Ok(parsed)
@@ -375,6 +377,7 @@ impl Codec {
                 } else {
                     self.options.nulls
                 };
+
                 // Values of each mapping can be fitted to the default one.
                 let mapping = if key.is_for_writing {
                     Mapping::default()
@@ -423,6 +426,7 @@ impl Codec {
             SchemaSource::Latest => self.registry.latest(&subject)?.id,
             SchemaSource::Id(id) => id,
         };
+
         let is_protobuf = self.format == Format::Protobuf;
         let is_by_name = is_protobuf
             && self.options.message.is_none()
@@ -440,6 +444,7 @@ impl Codec {
         } else {
             left_out(&renamed, parsed.schema())
         };
+
         if !missing.is_empty() {
             let fields = missing.join(", ");
             tracing::warn!(
@@ -448,6 +453,7 @@ impl Codec {
                 "these fields are not written, because the schema {id} lacks them"
             );
         }
+
         Ok(Writer {
             schema: Arc::clone(schema),
             renamed,
@@ -533,6 +539,7 @@ impl Form {
                 message.write(value, &mut bytes)?;
             }
         }
+
         if mapping.bytes_with_length && self.is_bare_bytes() {
             let payload = bytes.split_off(start);
             bytes.extend(avro::with_length(&payload));
@@ -572,12 +579,14 @@ mod tests {
             Data::new(schema, value)
         );
         assert_eq!(registry.subjects(), ["people-value"]);
+
         for bytes in [&b""[..], b"\x01\0\0\0\x01", b"\0\0\0"] {
             assert!(matches!(
                 codec.decode(&Bytes::from_static(bytes)),
                 Err(Error::Data(_))
             ));
         }
+
         assert!(matches!(
             codec.decode(&Bytes::from_static(b"\0\0\0\0\x09")),
             Err(Error::NotFound(_))
@@ -598,11 +607,13 @@ mod tests {
                 },
             )
         };
+
         let narrow = person(&["age"]);
         assert!(matches!(
             codec(SchemaSource::Lookup).register("t", &narrow),
             Err(Error::NotFound(_))
         ));
+
         let id = codec(SchemaSource::Register)
             .register("t", &person(&["height", "age"]))
             .unwrap();
@@ -641,6 +652,7 @@ mod tests {
             assert_eq!(written, bytes);
             assert_eq!(protobuf::read_indexes(&written), Ok((path, &[][..])));
         }
+
         for bytes in [
             &[1][..],
             &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
@@ -649,11 +661,13 @@ mod tests {
         ] {
             assert!(protobuf::read_indexes(bytes).is_err(), "{bytes:?}");
         }
+
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
         let file = "syntax = \"proto3\"; message A { int32 a = 1; } message B { message C { string c = 1; } }";
         registry
             .register("t-value", &Definition::new(Format::Protobuf, file))
             .unwrap();
+
         let options = Options {
             message: Some("B.C".to_owned()),
             writing: SchemaSource::Latest,
@@ -668,6 +682,7 @@ mod tests {
         let value = Value::Struct(["x".into()].into());
         let bytes = writer.encode("t", &schema, &value).unwrap();
         assert_eq!(bytes, [0, 0, 0, 0, 1, 4, 2, 0, 10, 1, b'x']);
+
         let reader = Codec::new(registry, Format::Protobuf, false, Options::default());
         assert_eq!(reader.decode(&bytes.into()).unwrap().value, value);
     }

@@ -76,6 +76,7 @@ impl RecordDecoder {
             (None, Some((id, payload))) => (id, &[][..], payload),
             (None, None) => return Ok(None),
         };
+
         let schema = self.schema(id)?;
         if schema.format() == Format::Protobuf && !indexes.is_empty() {
             schema.to_json(&[indexes, payload].concat(), out)?;
@@ -84,6 +85,7 @@ impl RecordDecoder {
         } else {
             schema.to_json(payload, out)?;
         }
+
         Ok(Some(Decoded {
             id,
             format: schema.format(),

@@ -53,6 +53,7 @@ impl Members {
             self.list[position].1 = value;
             return;
         }
+
         if self.list.len() == Self::MAX_LINEAR_SEARCH {
             self.index = Some(Box::new(
                 self.list
@@ -62,6 +63,7 @@ impl Members {
                     .collect(),
             ));
         }
+
         if let Some(index) = &mut self.index {
             index.insert(name.into(), self.list.len());
         }
@@ -337,6 +339,7 @@ fn without_comments(text: &str) -> Cow<'_, str> {
             },
             _ => None,
         };
+
         if let Some(length) = length {
             if copied == 0 {
                 result = Cow::Owned(String::with_capacity(text.len()));
@@ -345,9 +348,11 @@ fn without_comments(text: &str) -> Cow<'_, str> {
             result.to_mut().extend(std::iter::repeat_n(' ', length));
             copied = at + length;
         }
+
         in_string ^= *byte == b'"';
         at += length.unwrap_or(if in_string && *byte == b'\\' { 2 } else { 1 });
     }
+
     if copied > 0 {
         result.to_mut().push_str(&text[copied..]);
     }

@@ -144,6 +144,7 @@ pub(crate) fn fit(
         // Each format knows what a missing value means.
         return Ok(defaults.apply(to, value).clone());
     }
+
     let wrong = || {
         Error::data(format!(
             "a {} cannot be written as {to}",

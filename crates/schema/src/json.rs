@@ -121,6 +121,7 @@ fn unescaped_length(bytes: &[u8]) -> usize {
             return index * 8 + found.trailing_zeros() as usize / 8;
         }
     }
+
     words.len() * 8
         + rest
             .iter()

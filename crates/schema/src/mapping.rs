@@ -138,6 +138,7 @@ pub(crate) fn scrub_schema(schema: &Schema, format: Format) -> Result<Schema, Er
                 };
                 structure = structure.field(name, scrub_schema(&field.schema, format)?);
             }
+
             match (structure.build_like(schema)?, schema.name()) {
                 (built, Some(name)) if format == Format::Protobuf => {
                     built.with_name(scrub_full_name(name, format))
@@ -147,6 +148,7 @@ pub(crate) fn scrub_schema(schema: &Schema, format: Format) -> Result<Schema, Er
         }
         _ => return Ok(schema.clone()),
     };
+
     let scrubbed = scrubbed.with_optional(schema.is_optional());
     match schema.default() {
         Some(default) => Ok(scrubbed.with_default(default.clone())?),
@@ -236,6 +238,7 @@ mod tests {
             .field("a-b", Schema::array(inner));
         let schema = Arc::new(fields.build().unwrap().with_name("my-shop.order lines"));
         let values = [7.into(), Value::array([Value::Struct([8.into()].into())])];
+
         for format in [Format::Avro, Format::Protobuf] {
             let registry = Arc::default();
             let options = Options {
@@ -280,6 +283,7 @@ mod tests {
             .field("size", size)
             .field("more", Schema::int32().optional());
         let wider = Arc::new(wider.build().unwrap());
+
         for (format, default, null) in [
             (Format::Avro, &b"\0\x0a"[..], &b"\x02"[..]),
             (Format::Json, br#"{"size":5}"#, br#"{"size":null}"#),
@@ -338,10 +342,12 @@ mod tests {
             optional(&codec(&registry, Format::Json, options.clone(), |_| {})),
             [false, false]
         );
+
         let codec = codec(&registry, Format::Json, options, |mapping| {
             mapping.optional_for_nonrequired = true
         });
         assert_eq!(optional(&codec), [false, true]);
+
         // The schema does not allow null for `b`, so it is still left out.
         let value = Value::Struct(["x".into(), Value::Null].into());
         assert_eq!(
@@ -387,11 +393,13 @@ mod tests {
                 "Struct{paid_by=Struct{card=x},state=PAID}",
             ),
         ];
+
         for (change, name, expected) in cases {
             let registry = Arc::<Memory>::default();
             registry
                 .register("t-value", &Definition::new(Format::Protobuf, PAYMENT))
                 .unwrap();
+
             let codec = |writing| {
                 codec(
                     &registry,
@@ -403,6 +411,7 @@ mod tests {
                     change,
                 )
             };
+
             let data = codec(SchemaSource::Latest)
                 .decode(&[&[0, 0, 0, 0, 1, 0], PAID_BY_CARD].concat().into())
                 .unwrap();

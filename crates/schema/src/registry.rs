@@ -244,11 +244,13 @@ fn collect(
                 reference.name
             )));
         }
+
         if found.len() + open.len() >= MAX_REFERENCES {
             return Err(Error::schema(format!(
                 "it uses more than {MAX_REFERENCES} other schemas"
             )));
         }
+
         // A reference that is missing is a fault of the schema, not of a record that names it.
         let used = match registry.version(&reference.subject, reference.version) {
             Err(Error::NotFound(what)) => {

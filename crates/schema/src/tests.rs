@@ -47,6 +47,7 @@ fn check(format: Format, schema: &str, payload: &[u8], value: &Value, json: &str
         codec.encode("t", &data.schema.unwrap(), value).unwrap(),
         record
     );
+
     let mut text = String::new();
     let mut bytes = Vec::new();
     RecordDecoder::new(registry.clone())
@@ -77,6 +78,7 @@ fn a_whole_value_of_bytes_has_no_length() {
         &[b'a'; 200][..].into(),
         &format!("\"{}\"", "a".repeat(200)),
     );
+
     let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}"#;
     check(
         Format::Avro,
@@ -193,12 +195,14 @@ fn a_header_may_name_the_schema() {
             (&by_guid[..], &rest[..]),
             (&[&[1], &guid.0[..], indexes].concat()[..], payload)
         );
+
         let expected = codec.decode(&prefixed);
         assert_eq!(expected.as_ref().unwrap().to_string(), "Struct{n=1}");
         assert_eq!(
             codec.decode(&[&by_guid[..], payload].concat().into()),
             expected
         );
+
         for (header, id) in [
             (by_guid, SchemaId::Guid(guid)),
             (framed(indexes), SchemaId::Id(1)),
@@ -213,6 +217,7 @@ fn a_header_may_name_the_schema() {
             );
             assert!(json.starts_with(r#"{"n":1"#), "{json}");
         }
+
         assert!(matches!(
             codec.decode_with_header(&prefixed, Some(b"\x07")),
             Err(Error::Data(_))
@@ -245,6 +250,7 @@ fn the_decoder_follows_references_and_leaves_other_data_alone() {
         };
         registry.register("u", &definition).unwrap().to_be_bytes()
     };
+
     let decoder = RecordDecoder::new(registry.clone());
     let mut json = String::new();
     assert_eq!(decoder.to_json(b"text", None, &mut json), Ok(None));
@@ -252,6 +258,7 @@ fn the_decoder_follows_references_and_leaves_other_data_alone() {
         decoder.to_json(&7_i64.to_be_bytes(), None, &mut json),
         Err(Error::NotFound(_))
     ));
+
     let mut decode =
         |id: [u8; 4]| decoder.to_json(&[&[0], &id[..], &[2, 2, 0]].concat(), None, &mut json);
     assert!(matches!(decode(user(9)), Err(Error::Schema(text)) if text.contains("reference L")));
@@ -273,6 +280,7 @@ fn records_are_resolved_against_a_reader() {
         with(reader).decode(&record).unwrap().to_string(),
         "Struct{new=x,number=1.0}"
     );
+
     let error = with(&reader.replace(r#","default":"x""#, ""))
         .decode(&record)
         .unwrap_err();
@@ -295,6 +303,7 @@ fn a_reader_with_another_scale_or_unit_gets_the_same_value() {
             r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":{{"type":{type_}}}}}]}}"#
         )
     };
+
     for (writer, payload, reader, expected) in [
         (
             bytes(1),

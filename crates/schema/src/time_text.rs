@@ -52,6 +52,7 @@ pub(crate) fn timestamp(text: &str) -> Option<(i64, i64)> {
         }
         _ => return None,
     };
+
     let (time, nanos) = split_fraction(time)?;
     let [year, month, day] = numbers(date, '-')?;
     let [hour, minute, second] = numbers(time, ':')?;

@@ -74,6 +74,7 @@ impl TestBroker {
                     let _ = report.send(Err(error));
                 }
             })?;
+
         let thread = BrokerThread(Some((stop, thread)));
         let bootstrap_servers = started.recv().map_err(io::Error::other)??;
         Ok(Self {

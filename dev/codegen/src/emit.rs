@@ -38,6 +38,7 @@ fn index(files: &[File]) -> String {
     for file in files.iter().filter(|file| !file.messages.is_empty()) {
         page.line(format!("pub mod {};", file.name));
     }
+
     page.line("");
     page.line("pub use api_keys::ApiKey;");
     page.line("pub(crate) use api_keys::APIS;");
@@ -52,6 +53,7 @@ fn index(files: &[File]) -> String {
             .collect();
         page.line(format!("pub use {}::{{{}}};", file.name, names.join(", ")));
     }
+
     page.line("");
     page.line("/// Calls `$each!(Type, \"Type\");` for every message there is.");
     page.line("#[doc(hidden)]");
@@ -96,6 +98,7 @@ fn api_keys(files: &[File]) -> String {
     page.line("/// In the order of the keys, without a gap.");
     page.line(format!("pub(crate) const APIS: [Api; {}] = [", apis.len()));
     page.depth += 1;
+
     for api in apis {
         let Some(Versions(first, last)) = api.versions else {
             page.line(format!(
@@ -104,6 +107,7 @@ fn api_keys(files: &[File]) -> String {
             ));
             continue;
         };
+
         let mut line = format!(
             "Api::new(ApiKey::{name}, \"{name}\", {first}, {last})",
             name = api.name
@@ -119,6 +123,7 @@ fn api_keys(files: &[File]) -> String {
         }
         page.line(line + ",");
     }
+
     page.depth -= 1;
     page.line("];");
     page.text
@@ -132,6 +137,7 @@ fn module(file: &File) -> String {
     ));
     page.line("");
     page.docs("//!", &file.docs);
+
     for api in &file.apis {
         if !file.docs.is_empty() {
             page.line("//!");
@@ -144,6 +150,7 @@ fn module(file: &File) -> String {
             api.key
         ));
     }
+
     page.line("");
     let place = |message: &Message| match message.kind {
         Kind::Request => "request".to_owned(),
@@ -153,6 +160,7 @@ fn module(file: &File) -> String {
     for message in &file.messages {
         page.line(format!("pub use {}::{};", place(message), message.name));
     }
+
     if file
         .messages
         .iter()
@@ -161,6 +169,7 @@ fn module(file: &File) -> String {
         page.line("");
         records(&mut page, file);
     }
+
     for message in &file.messages {
         page.line("");
         page.block(format!("pub mod {}", place(message)), |page| {
@@ -169,6 +178,7 @@ fn module(file: &File) -> String {
                 page.line("");
                 structure(page, message, part);
             }
+
             page.line("");
             let Versions(first, last) = message.versions;
             page.line(format!("message!({}, {first}..={last});", message.name));
@@ -214,6 +224,7 @@ fn structure(page: &mut Page, message: &Message, part: &Struct) {
     if !manual_default {
         derives.push_str(", Default");
     }
+
     page.line(format!("#[derive({derives})]"));
     if part.fields.is_empty() {
         page.line(format!("pub struct {} {{}}", part.name));
@@ -225,6 +236,7 @@ fn structure(page: &mut Page, message: &Message, part: &Struct) {
             }
         });
     }
+
     if manual_default {
         page.line("");
         page.block(format!("impl Default for {}", part.name), |page| {
@@ -237,6 +249,7 @@ fn structure(page: &mut Page, message: &Message, part: &Struct) {
             });
         });
     }
+
     page.line("");
     page.block(format!("impl Fields for {}", part.name), |page| {
         reading::read(page, message, part);
@@ -267,6 +280,7 @@ fn availability(field: &Field, outer: Versions) -> String {
             () => format!("v{first}-v{last}"),
         });
     }
+
     if let Some(nullable) = field
         .nullable
         .filter(|&nullable| nullable != field.versions)

@@ -35,6 +35,7 @@ pub fn run(check: bool) -> Result<()> {
         .keys()
         .filter(|path| !made.contains_key(*path))
         .collect();
+
     if check {
         if let Some(path) = stale.iter().chain(&surplus).next() {
             bail!(
@@ -51,6 +52,7 @@ pub fn run(check: bool) -> Result<()> {
             fs::remove_file(Path::new(SOURCES).join(path)).with_context(|| shown(path))?;
         }
     }
+
     let messages: usize = files.iter().map(|file| file.messages.len()).sum();
     let change = if check {
         "fresh".to_owned()
@@ -79,6 +81,7 @@ pub fn load(folder: &Path) -> Result<Vec<schema::File>> {
             .is_some_and(|extension| extension == EXTENSION)
     });
     paths.sort();
+
     let mut files = Vec::new();
     for path in paths {
         let shown = path.display().to_string();
@@ -93,6 +96,7 @@ pub fn load(folder: &Path) -> Result<Vec<schema::File>> {
             &fs::read_to_string(&path).context(shown.clone())?,
         )?);
     }
+
     let keys: Vec<i16> = files
         .iter()
         .flat_map(|file| &file.apis)

@@ -82,6 +82,7 @@ fn lines(text: &str) -> LineResult<Vec<Line<'_>>> {
             None => (line, None),
         };
         docs.extend(comment.map(str::to_owned));
+
         let words: Vec<&str> = code.split_whitespace().collect();
         if words.is_empty() {
             if comment.is_none() && !docs.is_empty() {
@@ -94,10 +95,12 @@ fn lines(text: &str) -> LineResult<Vec<Line<'_>>> {
             }
             continue;
         }
+
         let indent = code.len() - code.trim_start().len();
         if indent % 2 != 0 || code[..indent].contains('\t') {
             return Err((number, "indent with two spaces a step".to_owned()));
         }
+
         lines.push(Line {
             number,
             depth: indent / 2,
@@ -122,6 +125,7 @@ fn file(name: &str, lines: &[Line<'_>]) -> LineResult<File> {
             file.docs.extend(head.docs.iter().cloned());
             continue;
         };
+
         if head.depth > 0 {
             return head.fail("expected a message at the left margin");
         }
@@ -133,6 +137,7 @@ fn file(name: &str, lines: &[Line<'_>]) -> LineResult<File> {
             file.apis.push(api(head, words)?);
             continue;
         }
+
         let head_message = match (keyword, file.apis.last()) {
             ("request" | "response", Some(api)) if words.is_empty() => of_api(head, keyword, api)?,
             ("request" | "response", _) => {
@@ -142,6 +147,7 @@ fn file(name: &str, lines: &[Line<'_>]) -> LineResult<File> {
         };
         file.messages.push(fill(head_message, head, body)?);
     }
+
     for api in &file.apis {
         let messages = file
             .messages
@@ -182,6 +188,7 @@ fn api(head: &Line<'_>, words: &[&str]) -> LineResult<Api> {
     let Ok(key) = key.parse() else {
         return head.fail(format!("`{key}` is not an api key"));
     };
+
     let name = (*name).to_owned();
     let mut api = Api {
         key,
@@ -191,6 +198,7 @@ fn api(head: &Line<'_>, words: &[&str]) -> LineResult<Api> {
         unstable: false,
         listeners: Vec::new(),
     };
+
     if rest == ["removed"] {
         return Ok(api);
     }
@@ -219,6 +227,7 @@ fn message(head: &Line<'_>, keyword: &str, words: &[&str]) -> LineResult<Message
         "data" => Kind::Data,
         _ => return head.fail(format!("`{keyword}` is not a kind of message")),
     };
+
     let key = words.first().and_then(|word| word.parse().ok());
     let [name, rest @ ..] = &words[usize::from(key.is_some())..] else {
         return head.fail("the message has no name");
@@ -226,6 +235,7 @@ fn message(head: &Line<'_>, keyword: &str, words: &[&str]) -> LineResult<Message
     let (versions, flexible, []) = version_words(head, rest)? else {
         return head.fail("expected nothing after the versions");
     };
+
     Ok(Message {
         kind,
         key,
@@ -287,9 +297,11 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
                 .fail(format!("struct {} is described twice", draft.name));
         }
     }
+
     let position = |name: &str| drafts.iter().position(|draft| draft.name == name);
     let mut ranges: Vec<Option<Versions>> = vec![None; drafts.len()];
     ranges[0] = Some(message.versions);
+
     // A struct may be used by several fields, so ranges grow until nothing changes.
     let mut pending = vec![0];
     while let Some(i) = pending.pop() {
@@ -309,12 +321,14 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
             }
         }
     }
+
     for (i, range) in ranges.iter().enumerate() {
         let Some(range) = *range else {
             return drafts[i]
                 .line
                 .fail(format!("struct {} is not used", drafts[i].name));
         };
+
         let mut fields: Vec<Field> = Vec::new();
         for (field, written, nullable, line) in &drafts[i].fields {
             let mut field = field.clone();
@@ -323,6 +337,7 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
             {
                 return line.fail(format!("there is no type {name}"));
             }
+
             field.versions = resolve(line, *written, range, message.versions, drafts[i].shared)?;
             field.nullable = match nullable {
                 Some(nullable) => Some(resolve(
@@ -334,12 +349,14 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
                 )?),
                 None => None,
             };
+
             if fields.iter().any(|earlier| earlier.name == field.name) {
                 return line.fail(format!("field {} is described twice", field.name));
             }
             if field.default == Initial::Null && field.nullable != Some(field.versions) {
                 return line.fail("null is the default, but not allowed in every version");
             }
+
             let first_flexible = message.flexible.unwrap_or(i16::MAX);
             if field.tag.is_some() && field.versions.0 < first_flexible {
                 return line.fail("a tagged field needs flexible versions");
@@ -349,6 +366,7 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
             }
             fields.push(field);
         }
+
         let Draft { name, docs, .. } = &drafts[i];
         message.structs.push(Struct {
             name: name.clone(),
@@ -403,6 +421,7 @@ fn draft<'a>(
         shared,
         fields: Vec::new(),
     });
+
     let mut rest = body;
     while let Some((line, tail)) = rest.split_first() {
         if line.depth != depth {
@@ -411,12 +430,14 @@ fn draft<'a>(
         let below = tail.iter().take_while(|line| line.depth > depth).count();
         let (below, next) = tail.split_at(below);
         rest = next;
+
         if let ["struct", name] = line.words[..]
             && depth == 1
         {
             draft(drafts, name, line, true, below, depth + 1)?;
             continue;
         }
+
         let field = field(line)?;
         if !below.is_empty() {
             let Base::Struct(name) = &field.0.base else {
@@ -454,6 +475,7 @@ fn field(line: &Line<'_>) -> LineResult<(Field, Option<Versions>, Option<Version
         _ if kind.starts_with(char::is_uppercase) => Base::Struct(kind.to_owned()),
         _ => return line.fail(format!("there is no type {kind}")),
     };
+
     let (versions, mut words) = match rest.first().and_then(|word| range_of(word)) {
         Some(range) => (Some(range), &rest[1..]),
         None => (None, rest),
@@ -478,6 +500,7 @@ fn field(line: &Line<'_>) -> LineResult<(Field, Option<Versions>, Option<Version
         entity: None,
         docs: line.docs.clone(),
     };
+
     while let [word, rest @ ..] = words {
         let mut argument = || match rest.split_first() {
             Some((argument, rest)) => {
@@ -486,6 +509,7 @@ fn field(line: &Line<'_>) -> LineResult<(Field, Option<Versions>, Option<Version
             }
             None => line.fail(format!("`{word}` needs an argument")),
         };
+
         match *word {
             "=" => field.default = default_of(line, &field.base, argument()?)?,
             "tag" => match argument()?.parse() {

@@ -32,6 +32,7 @@ fn a_mistake_is_named_with_its_line() {
         "thing X  versions 0\n",
         "1: `thing` is not a kind of message",
     );
+
     let data = |fields: &str| format!("data X  versions 0-3  flexible 2+\n{fields}");
     refused(&data("  a"), "2: expected `NAME TYPE ...`");
     refused(&data("  a int31"), "2: there is no type int31");
@@ -90,11 +91,13 @@ data X  versions 1-9  flexible 4+
   struct Part
     count  int64   6+  = -1  tag 2
 ";
+
     let file = parse("x.kafka", "x", text).unwrap();
     assert_eq!(file.docs, ["A file."]);
     let [root, part] = &file.messages[0].structs[..] else {
         panic!("two structs")
     };
+
     let ranges: Vec<Versions> = root.fields.iter().map(|field| field.versions).collect();
     assert_eq!(
         ranges,
@@ -119,6 +122,7 @@ data X  versions 1-9  flexible 4+
         Versions(5, 9),
         "the versions of all who use it"
     );
+
     let count = &part.fields[0];
     assert_eq!(
         (count.versions, count.default, count.tag),

@@ -60,6 +60,7 @@ fn log_in(address: SocketAddr, user: &str) -> Wire {
         .error_code,
         0
     );
+
     let response = wire.ask(
         2,
         &SaslAuthenticateRequest {
@@ -77,6 +78,7 @@ fn acl(line: &str) -> AclCreation {
     else {
         panic!("{line}")
     };
+
     AclCreation {
         resource_type: ResourceType::VALUES
             .iter()

@@ -82,6 +82,7 @@ fn topics_that_cannot_be_made() {
     let mut wire = broker.connect();
     wire.create("there", 1);
     wire.create("a.b", 1);
+
     let with_count = |topic: CreatableTopic| CreatableTopic {
         num_partitions: 2,
         ..topic
@@ -90,6 +91,7 @@ fn topics_that_cannot_be_made() {
         replication_factor: 1,
         ..topic
     };
+
     for (wanted, code) in [
         (topic("there", 1, 1), ErrorCode::TOPIC_ALREADY_EXISTS),
         (topic("a_b", 1, 1), ErrorCode::INVALID_TOPIC_EXCEPTION),
@@ -192,6 +194,7 @@ fn defaults_of_a_topic() {
         (0, 3, 1)
     );
     assert_eq!(partition_count(&mut wire, "t"), Some(3));
+
     let made = create(&mut wire, assigned("by-hand", &[&[1], &[1]]));
     assert_eq!(
         (
@@ -222,6 +225,7 @@ fn a_new_topic_is_described() {
         if version < 5 {
             continue;
         }
+
         assert_eq!((made.num_partitions, made.replication_factor), (1, 1));
         let configs = made.configs.unwrap();
         let value = |key: &str| {
@@ -253,6 +257,7 @@ fn a_topic_can_be_tried() {
         (tried.topics[0].error_code, tried.topics[0].num_partitions),
         (0, 3)
     );
+
     let tried = wire.ask(
         7,
         &CreateTopicsRequest {
@@ -282,6 +287,7 @@ fn a_name_stands_once_in_a_request() {
             ]),
         )
         .topics;
+
     let codes = |name: &str| -> Vec<_> {
         made.iter()
             .filter(|topic| &*topic.name == name)
@@ -346,6 +352,7 @@ fn partitions_grow() {
             result.error_message
         );
     }
+
     assert_eq!(partition_count(&mut wire, "t"), Some(6));
     wire.append("t", 5, &["new"]);
     assert_eq!(wire.read("t", 2, 0), [(0, "old".to_owned())]);
@@ -364,6 +371,7 @@ fn growth_can_be_tried() {
     };
     let tried = wire.latest(&request(vec![more("t", 2, None)], true));
     assert_eq!(tried.results[0].error_code, 0);
+
     let twice = wire.latest(&request(
         vec![more("t", 2, None), more("t", 3, None)],
         false,
@@ -392,6 +400,7 @@ fn topics_are_deleted() {
     };
     let first = wire.create("t", 1);
     wire.append("t", 0, &["x"]);
+
     let delete = |wire: &mut Wire, topics: Vec<DeleteTopicState>| {
         let answer = wire.ask(
             6,
@@ -416,6 +425,7 @@ fn topics_are_deleted() {
         delete(&mut wire, vec![by_name("t")]),
         [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]
     );
+
     let second = wire.create("t", 1);
     assert_ne!(first, second);
     assert_eq!(wire.read("t", 0, 0), []);
@@ -442,6 +452,7 @@ fn deletion_can_be_turned_off() {
         timeout_ms: 30_000,
         ..Default::default()
     };
+
     for (version, code) in [
         (2, ErrorCode::INVALID_REQUEST),
         (3, ErrorCode::TOPIC_DELETION_DISABLED),
@@ -467,6 +478,7 @@ fn records_are_deleted() {
         ..Default::default()
     });
     wire.append("t", 0, &["a", "b", "c"]);
+
     for (topic, partition, offset, expected) in [
         ("t", 0, 1, (ErrorCode::NONE, 1)),
         ("t", 0, 0, (ErrorCode::NONE, 1)),
@@ -494,6 +506,7 @@ fn records_are_deleted() {
             }],
             timeout_ms: 30_000,
         };
+
         let result = wire.latest(&request).topics.remove(0).partitions.remove(0);
         assert_eq!(
             (ErrorCode(result.error_code), result.low_watermark),
@@ -501,6 +514,7 @@ fn records_are_deleted() {
             "{topic}/{partition} before {offset}"
         );
     }
+
     assert_eq!(wire.list_offset("t", 0, -2).offset, 3);
     assert_eq!(wire.append("t", 0, &["d"]), 3);
 }
@@ -512,6 +526,7 @@ fn deleted_records_stay_deleted() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["a", "b", "c"]);
+
     let request = DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic {
             name: text("t"),
@@ -527,6 +542,7 @@ fn deleted_records_stay_deleted() {
         2
     );
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(wire.list_offset("t", 0, -2).offset, 2);
     assert_eq!(
@@ -564,6 +580,7 @@ fn elections_are_not_needed() {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
             ]
         );
+
         let all = wire.latest(&ElectLeadersRequest {
             topic_partitions: None,
             ..request
@@ -582,6 +599,7 @@ fn no_partition_is_being_moved() {
         name: text(name),
         partition_indexes: vec![0, 7],
     };
+
     for topics in [None, Some(vec![]), Some(vec![named("t"), named("none")])] {
         let answer = wire.latest(&ListPartitionReassignmentsRequest {
             topics,
@@ -589,6 +607,7 @@ fn no_partition_is_being_moved() {
         });
         assert_eq!((answer.error_code, answer.topics.len()), (0, 0));
     }
+
     let wanted = |partition_index, replicas| ReassignablePartition {
         partition_index,
         replicas,
@@ -629,6 +648,7 @@ fn the_quorum_is_described() {
             partitions: vec![PartitionData { partition_index }],
         }],
     };
+
     for version in 0..2 {
         let older = wire
             .ask(version, &asked("__cluster_metadata", 0))
@@ -638,6 +658,7 @@ fn the_quorum_is_described() {
             .remove(0);
         assert_eq!((older.leader_id, older.current_voters.len()), (1, 1));
     }
+
     let quorum = wire
         .latest(&asked("__cluster_metadata", 0))
         .topics
@@ -646,6 +667,7 @@ fn the_quorum_is_described() {
         .remove(0);
     assert_eq!((quorum.error_code, quorum.leader_id), (0, 1));
     assert!(quorum.leader_epoch >= 0 && quorum.high_watermark > 0);
+
     let voters: Vec<_> = quorum
         .current_voters
         .iter()
@@ -653,6 +675,7 @@ fn the_quorum_is_described() {
         .collect();
     assert_eq!(voters, [1]);
     assert!(quorum.current_voters[0].log_end_offset >= quorum.high_watermark);
+
     let before = quorum.high_watermark;
     wire.create("t", 1);
     let after = wire
@@ -688,6 +711,7 @@ fn log_dirs_are_described() {
             version >= 4,
             "version {version}"
         );
+
         let topic = dir.topics.iter().find(|topic| &*topic.name == "t").unwrap();
         let mut sizes: Vec<_> = topic
             .partitions
@@ -703,6 +727,7 @@ fn log_dirs_are_described() {
                 .all(|part| part.offset_lag == 0 && !part.is_future_key)
         );
     }
+
     let only = protocol::describe_log_dirs::request::DescribableLogDirTopic {
         topic: text("t"),
         partitions: vec![0],
@@ -736,6 +761,7 @@ fn features_are_updated() {
             .find(|feature| &*feature.name == "eligible.leader.replicas.version")
             .map(|feature| feature.max_version_level)
     };
+
     let update =
         |wire: &mut Wire, feature: &str, max_version_level, upgrade_type, validate_only| {
             let feature = FeatureUpdateKey {

@@ -40,6 +40,7 @@ fn scrape<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Scrape {
         let text = node
             .get("/metrics")
             .map_or("up 0".to_owned(), |(_, text)| text + "up 1");
+
         for (series, value) in text
             .lines()
             .filter(|line| !line.starts_with('#'))
@@ -106,6 +107,7 @@ fn a_broker_is_lost() {
     nodes[&1].create("single", &[&[3]], &[]);
     nodes[&1].create("t", &[&[2, 3]], &[("min.insync.replicas", "2")]);
     nodes[&2].wait_until_writable("t");
+
     let alerts = [
         Alert::silent("MainstemDown", nodes.values()),
         Alert::silent("MainstemReplicasAreBehind", nodes.values()),
@@ -192,6 +194,7 @@ fn a_group_works_on_old_records() {
             };
             eventually("the records are written", || (produce() == 0).then_some(()));
         }
+
         for (group, offsets) in [("late", [1, 1]), ("half", [2, 3]), ("done", [3, 3])] {
             for (partition, offset) in (0..).zip(offsets) {
                 eventually("the offset is committed", || {
@@ -203,6 +206,7 @@ fn a_group_works_on_old_records() {
             }
         }
     }
+
     alert.expect(nodes.values());
     // In the order of the groups' names.
     let hours = eventually("each group has a lag", || {
@@ -240,6 +244,7 @@ fn a_transaction_hangs() {
         node.connect().ask(11, &request).responses[0].partition_responses[0].error_code,
         0
     );
+
     // A running broker goes by its own clock. After a start it has only the record's timestamp.
     node.stop();
     node.start();
@@ -332,6 +337,7 @@ fn the_cleaner_fails() {
         ("min.cleanable.dirty.ratio", "0"),
     ];
     node.create("t", &[&[1]], &settings);
+
     let alert = Alert::silent("MainstemCompactionFails", [&node]);
     let mut wire = node.connect();
     eventually("the alert fires", || {
@@ -386,10 +392,12 @@ fn the_bucket_of_backups_fails() {
         node.metric("mainstem_backup_points")
             .filter(|points| *points > 0.0)
     });
+
     let damaged = Alert::silent("MainstemBackupIsDamaged", [&node]);
     node.disk
         .plant("/bucket/backup/damaged/main/1-1", Vec::new());
     damaged.expect([&node]);
+
     let late = Alert::silent("MainstemBackupIsLate", [&node]);
     eventually("the alert fires", || {
         // A write that is under way can make the folder again.

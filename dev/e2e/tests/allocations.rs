@@ -70,6 +70,7 @@ fn a_batch_is_not_copied_between_socket_and_log() {
     broker
         .connect()
         .create_with("t", 1, &[("mainstem.durability", "os")]);
+
     let connect = || TcpStream::connect(broker.address()).unwrap();
     let mut producer = connect();
     let mut consumer = connect();

@@ -140,6 +140,7 @@ fn counts_beyond_the_frame_close() {
     ] {
         closes(&broker, what, &bytes);
     }
+
     let grown = resident_bytes().saturating_sub(before);
     assert!(grown < 200 << 20, "the process grew by {grown} bytes");
 }
@@ -156,6 +157,7 @@ fn text_in_another_encoding_is_answered() {
         LATIN_1,
         &[0],
     ];
+
     // A group, in a list of one.
     let body = [&[0, 2, 5][..], LATIN_1, &[0]];
     wire.send_bytes(&frame(&[head.concat(), body.concat()].concat()));
@@ -280,6 +282,7 @@ fn answers_that_nobody_reads_are_not_piled_up() {
     let mut wire = broker.connect();
     wire.create_with("t", 1, &[("max.message.bytes", "20000000")]);
     wire.append("t", 0, &["x".repeat(8 << 20).as_str()]);
+
     // What was just appended may be shared by all who read it.
     broker.restart();
     let mut greedy = broker.connect();
@@ -291,6 +294,7 @@ fn answers_that_nobody_reads_are_not_piled_up() {
     let before = resident_bytes();
     greedy.send_bytes(&at_once.concat());
     other.expect_open();
+
     let grown = resident_bytes().saturating_sub(before);
     // All answers together would be 800 MiB.
     assert!(grown < 300 << 20, "the process grew by {grown} bytes");
@@ -312,6 +316,7 @@ fn connections_that_are_stuck_are_closed() {
     wire.create_with("t", 1, &[("max.message.bytes", "20000000")]);
     wire.append("t", 0, &["x".repeat(8 << 20).as_str()]);
     broker.stop();
+
     let settings = [("connections.max.idle.ms", "200"), ("max.connections", "1")];
     let broker = TestBroker::in_folder(broker.folder(), &settings).unwrap();
     let request = with_room(fetch_request(&[("t", 0, 0)]));
@@ -320,6 +325,7 @@ fn connections_that_are_stuck_are_closed() {
         .collect();
     let mut wire = broker.connect();
     wire.try_send_bytes(&at_once.concat());
+
     // There is no place for a second connection before the first, which reads nothing, has been closed.
     let mut second = broker.connect();
     second.send(
@@ -352,6 +358,7 @@ fn unreadable_records_are_refused() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
+
     // Each has to look inside what the other's codec made.
     wire.create_with("gzip", 1, &[("compression.type", "gzip")]);
     wire.create_with("zstd", 1, &[("compression.type", "zstd")]);
@@ -366,6 +373,7 @@ fn unreadable_records_are_refused() {
         for byte in &mut bytes[HEADER_LEN..] {
             *byte ^= 0x55;
         }
+
         // The CRC is right for the garbage.
         let sent = tampered(&bytes.into(), |_| {});
         let topic = if codec == Compression::Gzip {
@@ -373,6 +381,7 @@ fn unreadable_records_are_refused() {
         } else {
             "gzip"
         };
+
         // What a codec cannot read has no code of its own in Kafka.
         let expected = match codec {
             Compression::None => ErrorCode::INVALID_RECORD,
@@ -383,6 +392,7 @@ fn unreadable_records_are_refused() {
             assert_eq!(code, expected, "{codec:?} in {topic}");
         }
     }
+
     for topic in ["gzip", "zstd", "t"] {
         assert_eq!(wire.read(topic, 0, 0), []);
     }
@@ -395,6 +405,7 @@ fn decompression_bombs_are_refused() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create_with("t", 1, &[("cleanup.policy", "compact")]);
+
     let large = vec![0; 200 << 20];
     let record = NewRecord {
         timestamp: 1,
@@ -405,6 +416,7 @@ fn decompression_bombs_are_refused() {
     let bomb = batch_of(BatchBuilder::new(Compression::Zstd), &[record]);
     drop(large);
     assert!(bomb.len() < 100_000, "{}", bomb.len());
+
     let before = resident_bytes();
     let answer = wire.produce("t", 0, bomb);
     assert_eq!(
@@ -413,6 +425,7 @@ fn decompression_bombs_are_refused() {
         "{:?}",
         answer.error_message
     );
+
     let grown = resident_bytes().saturating_sub(before);
     assert!(grown < 180 << 20, "the process grew by {grown} bytes");
     assert_eq!(wire.read("t", 0, 0), []);
@@ -437,6 +450,7 @@ fn names_do_not_leave_the_folder() {
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             "{name:?}"
         );
+
         let code = wire.produce(name, 0, batch(&["x"])).error_code;
         assert_eq!(
             ErrorCode(code),
@@ -462,12 +476,14 @@ fn absurd_numbers_are_answered() {
             timeout_ms,
             ..produce_request("t", 0, batch(&["x"]))
         };
+
         // Without time to wait for the disk nothing can be promised.
         let code = ErrorCode(wire.ask(9, &request).responses[0].partition_responses[0].error_code);
         assert!(
             code == ErrorCode::NONE || (timeout_ms < 0 && code == ErrorCode::REQUEST_TIMED_OUT),
             "{code}"
         );
+
         let mut request = FetchRequest {
             max_wait_ms: timeout_ms,
             min_bytes: timeout_ms.min(1),
@@ -480,6 +496,7 @@ fn absurd_numbers_are_answered() {
             0
         );
     }
+
     for partition in [-1, i32::MIN, i32::MAX] {
         assert_eq!(wire.produce("t", partition, batch(&["x"])).error_code, 3);
         assert_eq!(wire.fetch("t", partition, 0).error_code, 3);
@@ -499,6 +516,7 @@ fn noise_does_no_harm() {
             .wrapping_mul(0x94d0_49bb_1331_11eb)
             .to_be_bytes()
     };
+
     for _ in 0..500 {
         let mut body: Vec<u8> = (0..8).flat_map(|_| random()).collect();
         let bits = random();

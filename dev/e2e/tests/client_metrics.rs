@@ -37,6 +37,7 @@ fn gauges(names: &[&str], (key, value): (&str, &str)) -> Vec<u8> {
         ]
         .concat()
     };
+
     let attribute = field(
         7,
         &[
@@ -44,6 +45,7 @@ fn gauges(names: &[&str], (key, value): (&str, &str)) -> Vec<u8> {
             &field(2, &[&field(1, &[value.as_bytes()])]),
         ],
     );
+
     let gauge = field(
         5,
         &[&field(
@@ -51,6 +53,7 @@ fn gauges(names: &[&str], (key, value): (&str, &str)) -> Vec<u8> {
             &[&[4 << 3 | 1], &7_f64.to_le_bytes(), &attribute],
         )],
     );
+
     let metrics: Vec<u8> = names
         .iter()
         .flat_map(|name| field(2, &[&field(1, &[name.as_bytes()]), &gauge]))
@@ -106,6 +109,7 @@ fn what_a_subscription_asks_for_is_pushed_and_shown() {
         let mut metrics = Vec::new();
         Codec::with_level(Compression::Zstd, 1)
             .compress(&gauges(&names, ("node.id", "a\"\n")), &mut metrics);
+
         let mut request = PushTelemetryRequest {
             client_instance_id: subscription.client_instance_id,
             subscription_id: subscription.subscription_id,

@@ -81,6 +81,7 @@ impl Cluster {
                 ("controller.quorum.bootstrap.servers", &*controller),
             ],
         };
+
         let node_id = id.to_string();
         let own = (self.settings)(id);
         let own: Vec<_> = own
@@ -122,11 +123,13 @@ impl Cluster {
             assignments: vec![assignment],
             configs: settings.iter().map(setting).collect(),
         };
+
         let request = CreateTopicsRequest {
             topics: vec![topic],
             timeout_ms: 30_000,
             ..Default::default()
         };
+
         // Any node takes it.
         let ids = 1..=self.nodes.len() as i32;
         let running: Vec<i32> = ids
@@ -138,6 +141,7 @@ impl Cluster {
             .topics
             .remove(0);
         assert_eq!(created.error_code, 0, "{:?}", created.error_message);
+
         // A node lists a topic before it has opened the logs, and refuses records until then.
         let knows = |id: &i32| {
             self.partition(*id, name).is_some()
@@ -213,6 +217,7 @@ fn groups_move_to_another_coordinator() {
         (answer.topics[0].partitions[0].error_code == 0).then_some(())
     });
     drop(cluster.nodes[1].take());
+
     let next = eventually("another node coordinates", || {
         coordinator(&mut wire, "g").filter(|id| *id != 2)
     });
@@ -237,6 +242,7 @@ fn a_coordinator_that_is_not_ready_has_the_client_ask_again() {
     eventually("node 2 knows both brokers", || {
         (wire.latest(&MetadataRequest::default()).brokers.len() == 2).then_some(())
     });
+
     let codes = thread::scope(|scope| {
         scope.spawn(|| cluster.create("__consumer_offsets", &[2], &[]));
         let mut codes = Vec::new();
@@ -314,6 +320,7 @@ impl Load {
             .read("t", 0, 0)
             .into_iter()
             .map(|(_, value)| value);
+
         for value in &acknowledged {
             assert!(
                 found.any(|found| found == *value),
@@ -363,6 +370,7 @@ fn a_replica_gets_back_what_it_lost_with_the_power() {
     for number in 0..50 {
         wire.append("t", 0, &[&format!("value {number}")]);
     }
+
     let node = cluster.nodes[2].as_mut().unwrap();
     node.stop();
     let whole = file(node);
@@ -393,6 +401,7 @@ fn a_replica_can_begin_within_a_batch() {
     let are_in_sync =
         |cluster: &Cluster| (cluster.partition(1, "t")?.isr_nodes.len() == 3).then_some(());
     cluster.nodes[2].as_mut().unwrap().stop();
+
     let values: Vec<_> = (0..20).map(|number| format!("value {number}")).collect();
     let mut wire = cluster.connect(2);
     wire.append(
@@ -400,6 +409,7 @@ fn a_replica_can_begin_within_a_batch() {
         0,
         &values.iter().map(String::as_str).collect::<Vec<_>>(),
     );
+
     let partitions = vec![DeleteRecordsPartition {
         partition_index: 0,
         offset: 12,
@@ -416,6 +426,7 @@ fn a_replica_can_begin_within_a_batch() {
     cluster.nodes[2].as_mut().unwrap().restart();
     eventually("all are in sync", || are_in_sync(&cluster));
     wire.append("t", 0, &["one more"]);
+
     let whole = file(cluster.nodes[1].as_ref().unwrap());
     eventually("the replicas are equal", || {
         (file(cluster.nodes[2].as_ref().unwrap()) == whole).then_some(())
@@ -432,6 +443,7 @@ fn a_node_with_a_new_disk_comes_back_in_sync() {
         0,
         &values.iter().map(String::as_str).collect::<Vec<_>>(),
     );
+
     // One after the other, so that nobody is left who has the old disk.
     for id in [3, 2] {
         let node = cluster.nodes[id - 1].as_mut().unwrap();
@@ -443,6 +455,7 @@ fn a_node_with_a_new_disk_comes_back_in_sync() {
             (cluster.partition(1, "t")?.isr_nodes.len() == 3).then_some(())
         });
     }
+
     let leader = cluster.partition(1, "t").unwrap().leader_id;
     let found: Vec<_> = cluster
         .connect(leader)

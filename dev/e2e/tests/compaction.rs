@@ -104,6 +104,7 @@ pub(crate) fn read(wire: &mut Wire, topic: &str, isolation_level: i8) -> Vec<Row
             .partitions
             .remove(0);
         assert_eq!(part.error_code, 0);
+
         let mut aborted = part.aborted_transactions.unwrap_or_default();
         let mut skipped = HashSet::new();
         let before = from;
@@ -124,6 +125,7 @@ pub(crate) fn read(wire: &mut Wire, topic: &str, isolation_level: i8) -> Vec<Row
             }
             from = batch.last_offset().0 + 1;
         }
+
         if from == before {
             return rows;
         }
@@ -174,6 +176,7 @@ fn producers_and_consumers_go_on() {
     let mut broker = TestBroker::with(&SETTINGS);
     let mut wire = broker.connect();
     wire.create_with("t", 1, &COMPACTED);
+
     let mut last = BTreeMap::new();
     thread::scope(|scope| {
         let producer = scope.spawn(|| {
@@ -191,6 +194,7 @@ fn producers_and_consumers_go_on() {
                 );
             }
         });
+
         // Without a time limit, because the producer waits for the disk with each record.
         let mut consumer = broker.connect();
         while !producer.is_finished() {
@@ -207,12 +211,14 @@ fn producers_and_consumers_go_on() {
             thread::park_timeout(std::time::Duration::from_millis(2));
         }
     });
+
     // The active segment has up to 50 records.
     let rows = eventually("the log is short", || {
         Some(read(&mut wire, "t", READ_UNCOMMITTED)).filter(|rows| rows.len() <= 60)
     });
     assert!(last.values().all(|row| rows.contains(row)), "{rows:?}");
     broker.restart();
+
     let mut wire = broker.connect();
     let rows = read(&mut wire, "t", READ_UNCOMMITTED);
     assert!(last.values().all(|row| rows.contains(row)), "{rows:?}");
@@ -234,6 +240,7 @@ fn deleted_keys_vanish() {
         put(&mut wire, topic, "b", Some("1"));
         assert_eq!(put(&mut wire, topic, "a", None), 2);
     }
+
     eventually("the tombstone is gone", || {
         fill(&mut wire, "soon");
         fill(&mut wire, "late");
@@ -302,12 +309,14 @@ fn nothing_is_compacted_too_early() {
         put(&mut wire, topic, "a", Some("2"));
         fill(&mut wire, topic);
     }
+
     assert_eq!(only_offset(&mut wire, "now", "a"), 1);
     assert_eq!(
         offsets_of(&read(&mut wire, "later", READ_UNCOMMITTED), "a"),
         [0, 1]
     );
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(
         offsets_of(&read(&mut wire, "later", READ_UNCOMMITTED), "a"),
@@ -354,6 +363,7 @@ fn log_with_transactions() -> Vec<u8> {
                 .producer(ProducerId(producer), ProducerEpoch(0), round)
                 .transactional();
             log.extend_from_slice(&batch_of(builder, &[record(Some("a"), Some(&value))]));
+
             let placement = control::Placement {
                 base_offset: Offset(at + 1),
                 partition_leader_epoch: LeaderEpoch(0),
@@ -387,6 +397,7 @@ fn aborted_records_stay_hidden() {
             &[&COMPACTED[..], &[("min.compaction.lag.ms", "3600000")]].concat(),
         );
     }
+
     broker.stop();
     let log = log_with_transactions();
     for topic in &topics {
@@ -398,10 +409,12 @@ fn aborted_records_stay_hidden() {
         )
         .unwrap();
     }
+
     // As after a crash, so that the logs are read again.
     for name in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
         fs::remove_file(broker.data().join(name)).unwrap();
     }
+
     broker.restart();
     let mut wire = broker.connect();
     for topic in &topics {

@@ -146,6 +146,7 @@ fn every_setting_is_described() {
             "type {resource_type}: {}",
             described.configs.len()
         );
+
         for config in &described.configs {
             assert!((1..=9).contains(&config.config_type), "{}", config.name);
             assert!(config.config_source > 0, "{}", config.name);
@@ -174,6 +175,7 @@ fn keys_can_be_chosen() {
         names.sort();
         names
     };
+
     let all = names(describe(&mut wire, TOPIC, "t", None));
     assert!(all.contains(&"retention.ms".to_owned()));
     assert_eq!(names(describe(&mut wire, TOPIC, "t", Some(&[]))), all);
@@ -195,6 +197,7 @@ fn descriptions_grow_with_the_request() {
         resource_name: text("t"),
         configuration_keys: Some(vec![text("segment.bytes")]),
     };
+
     for (version, asked) in [
         (1, false),
         (1, true),
@@ -277,6 +280,7 @@ fn values_name_their_sources() {
         on_topic(&mut wire, "retention.ms"),
         ("1000".to_owned(), source::TOPIC)
     );
+
     let synonyms = entry(&mut wire, TOPIC, "t", "retention.ms").synonyms;
     let listed: Vec<_> = synonyms
         .iter()
@@ -288,6 +292,7 @@ fn values_name_their_sources() {
             )
         })
         .collect();
+
     let first_three = [
         ("retention.ms", "1000", source::TOPIC),
         ("log.retention.ms", "3000", source::DYNAMIC_BROKER),
@@ -396,6 +401,7 @@ fn lists_are_appended_to_and_subtracted_from() {
     assert_eq!(policy(&mut wire, APPEND, "compact"), "delete,compact");
     assert_eq!(policy(&mut wire, APPEND, "compact"), "delete,compact");
     assert_eq!(policy(&mut wire, SUBTRACT, "delete"), "compact");
+
     for operation in [APPEND, SUBTRACT] {
         let code = alter(
             &mut wire,
@@ -423,6 +429,7 @@ fn a_doubled_element_counts_once() {
             "{topic}"
         );
     }
+
     drop(broker);
     let broker = TestBroker::with(&[("log.cleanup.policy", "delete,delete")]);
     broker.connect().create("t", 1);
@@ -452,6 +459,7 @@ fn internal_topics_are_made_as_kafka_makes_them() {
         ..Default::default()
     };
     wire.latest(&looked_at);
+
     let created = CreatableTopic {
         name: text("__consumer_offsets"),
         num_partitions: -1,
@@ -464,6 +472,7 @@ fn internal_topics_are_made_as_kafka_makes_them() {
         ..Default::default()
     };
     assert_eq!(wire.latest(&create).topics[0].error_code, 0);
+
     for (topic, partitions, settings) in [
         (
             "__consumer_offsets",
@@ -491,6 +500,7 @@ fn internal_topics_are_made_as_kafka_makes_them() {
             (0, partitions),
             "{topic}"
         );
+
         for setting in settings {
             let (key, value) = setting.split_once('=').unwrap();
             assert_eq!(
@@ -627,6 +637,7 @@ fn other_resources_have_settings() {
             entry(&mut wire, resource_type, name, key).value.as_deref(),
             Some(value)
         );
+
         // Kafka's brokers have their own word for it (KAFKA-13609).
         let bad = if resource_type == BROKER {
             ErrorCode::INVALID_REQUEST
@@ -639,10 +650,12 @@ fn other_resources_have_settings() {
             "{key}"
         );
     }
+
     assert_eq!(
         on_topic(&mut wire, "segment.bytes"),
         ("2000000".to_owned(), source::DYNAMIC_DEFAULT_BROKER)
     );
+
     let listed = wire
         .latest(&ListConfigResourcesRequest::default())
         .config_resources;
@@ -650,6 +663,7 @@ fn other_resources_have_settings() {
         .iter()
         .map(|resource| (resource.resource_type, &*resource.resource_name))
         .collect();
+
     for expected in [
         (TOPIC, "t"),
         (BROKER, "1"),
@@ -676,6 +690,7 @@ fn alter_configs_replaces_everything() {
         ),
         ErrorCode::NONE
     );
+
     let config = alter_configs::request::AlterableConfig {
         name: text("segment.ms"),
         value: Some(text("5000")),
@@ -710,11 +725,13 @@ fn settings_outlive_a_restart() {
         ErrorCode::NONE
     );
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(
         on_topic(&mut wire, "max.message.bytes"),
         ("1000".to_owned(), source::TOPIC)
     );
+
     let large = testkit::batch(&["x".repeat(2000).as_str()]);
     assert_eq!(
         ErrorCode(wire.produce("t", 0, large).error_code),
@@ -844,6 +861,7 @@ fn a_setting_that_changes_results_is_obeyed_or_refused() {
             "{key}"
         );
     }
+
     let tiered = CreatableTopic {
         name: text("tiered"),
         num_partitions: 1,
@@ -854,6 +872,7 @@ fn a_setting_that_changes_results_is_obeyed_or_refused() {
         }],
         ..Default::default()
     };
+
     let request = CreateTopicsRequest {
         topics: vec![tiered],
         timeout_ms: 30_000,

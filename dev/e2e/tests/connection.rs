@@ -37,6 +37,7 @@ fn a_frame_length_out_of_range_closes() {
         wire.send_bytes(&length.to_be_bytes());
         wire.expect_closed();
     }
+
     let mut longest = request(
         ApiKey::ApiVersions,
         3,
@@ -44,6 +45,7 @@ fn a_frame_length_out_of_range_closes() {
     );
     longest.resize(4 + 1000, 0);
     longest[..4].copy_from_slice(&1000i32.to_be_bytes());
+
     let mut wire = broker.connect();
     wire.send_bytes(&longest);
     wire.receive::<ApiVersionsRequest>(3);
@@ -65,6 +67,7 @@ fn answers_leave_in_the_order_of_requests() {
     let fourth = wire.send(12, &fetch_request(&[("t", 0, 0)]));
     let (id, fetched) = wire.receive::<FetchRequest>(12);
     assert_eq!(id, first);
+
     // One request at a time: the produce behind it had not happened.
     assert!(
         fetched.responses[0].partitions[0]
@@ -75,6 +78,7 @@ fn answers_leave_in_the_order_of_requests() {
     );
     assert_eq!(wire.receive::<ApiVersionsRequest>(0).0, second);
     assert_eq!(wire.receive::<ProduceRequest>(9).0, third);
+
     let (id, fetched) = wire.receive::<FetchRequest>(12);
     assert_eq!(id, fourth);
     assert!(
@@ -93,6 +97,7 @@ fn headers_follow_the_version() {
     let broker = TestBroker::start();
     let client_id = [0, 2, b'm', b'e'];
     let null_client_id = [0xff, 0xff];
+
     // ListGroups v2 is the last old version: its body is empty, and its answer is throttle, error, array.
     for client in [&client_id[..], &null_client_id] {
         let mut wire = broker.connect();
@@ -101,6 +106,7 @@ fn headers_follow_the_version() {
             *wire.receive_frame(),
             [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]
         );
+
         // v3 is flexible: tagged fields after the header and after the body, on both ways.
         let tags_and_body = [0, 0];
         wire.send_bytes(&request(
@@ -112,6 +118,7 @@ fn headers_follow_the_version() {
             *wire.receive_frame(),
             [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0]
         );
+
         // ApiVersions v3: tags, then two names; the answer's error code follows the correlation id at once.
         wire.send_bytes(&request(
             ApiKey::ApiVersions,
@@ -208,6 +215,7 @@ fn produce_is_advertised_lower_than_it_is_accepted() {
         .find(|api| api.api_key == ApiKey::Produce as i16)
         .unwrap();
     assert_eq!((produce.min_version, produce.max_version), (0, 13));
+
     for version in 0..3 {
         let mut wire = broker.connect();
         wire.send_bytes(&request(
@@ -236,6 +244,7 @@ fn every_version<R: Request>(broker: &TestBroker, served: &ApiVersionsResponse, 
     for version in first..=api.max_version {
         wire.ask(version, request);
     }
+
     // ApiVersions steps down instead.
     if R::KEY != ApiKey::ApiVersions {
         let head = [
@@ -309,6 +318,7 @@ fn every_advertised_version_is_served() {
         StreamsGroupTopologyDescriptionUpdateRequest::default(),
     );
     keys.sort_unstable();
+
     let advertised: Vec<i16> = served.api_keys.iter().map(|api| api.api_key).collect();
     assert_eq!(
         advertised, keys,
@@ -329,6 +339,7 @@ fn features_are_named() {
             .map(|feature| feature.name.to_string())
             .collect()
     };
+
     let third = wire.ask(3, &software("x", "1"));
     assert!(third.finalized_features_epoch >= 0);
     assert_eq!(names(&third), ["metadata.version"]);
@@ -338,6 +349,7 @@ fn features_are_named() {
             .iter()
             .all(|feature| feature.min_version > 0)
     );
+
     let finalized = &third.finalized_features;
     assert!(
         finalized
@@ -350,6 +362,7 @@ fn features_are_named() {
             .all(|feature| feature.max_version_level > 0),
         "{finalized:?}"
     );
+
     let fourth = wire.ask(4, &software("x", "1"));
     assert!(
         names(&fourth).contains(&"kraft.version".to_owned()),
@@ -522,6 +535,7 @@ fn endpoints_are_those_of_the_listener() {
         ),
         ("inter.broker.listener.name", "INSIDE"),
     ]);
+
     for (listener, expected) in [
         ("INSIDE", ("in.example", 1111)),
         ("OUTSIDE", ("out.example", 2222)),
@@ -534,6 +548,7 @@ fn endpoints_are_those_of_the_listener() {
             .map(|broker| (&*broker.host, broker.port))
             .collect();
         assert_eq!(named, [expected]);
+
         let cluster = wire.latest(&DescribeClusterRequest::default());
         let named: Vec<_> = cluster
             .brokers
@@ -541,6 +556,7 @@ fn endpoints_are_those_of_the_listener() {
             .map(|broker| (&*broker.host, broker.port))
             .collect();
         assert_eq!(named, [expected]);
+
         let request = FindCoordinatorRequest {
             coordinator_keys: vec![text("g")],
             ..Default::default()

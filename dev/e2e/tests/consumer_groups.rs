@@ -116,6 +116,7 @@ impl Member {
             response.error_message
         );
         self.0.member_epoch = response.member_epoch;
+
         let topics = response
             .assignment
             .iter()
@@ -369,10 +370,12 @@ fn a_pattern_follows_topics_and_a_bad_one_is_refused() {
         );
         assert!(response.error_message.unwrap().contains(bad));
     }
+
     // A matcher that backtracks would never get through this name.
     wire.create(&format!("{}x", "t".repeat(200)), 1);
     let mut member = Member::with_pattern("good", "(t*)*[0-9]?");
     member.wait_for(wire, 4);
+
     let later = wire.create("t2", 1);
     member.wait_for(wire, 5);
     assert_eq!(

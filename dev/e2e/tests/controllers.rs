@@ -152,6 +152,7 @@ pub(crate) fn create(wire: &mut Wire, topic: &str, replicas: &[i32]) {
         assignments: vec![assignment],
         configs: vec![config],
     };
+
     let request = CreateTopicsRequest {
         topics: vec![topic],
         timeout_ms: 30_000,
@@ -207,6 +208,7 @@ fn a_node_goes_and_nothing_is_lost() {
         }
         produce(&nodes, "t", value);
     }
+
     let leader = leader(&mut nodes[&2].connect(), "t");
     let mut read: Vec<_> = nodes[&leader]
         .connect()
@@ -214,6 +216,7 @@ fn a_node_goes_and_nothing_is_lost() {
         .into_iter()
         .map(|(_, value)| value)
         .collect();
+
     // A value whose answer did not come is there twice.
     read.dedup();
     assert_eq!(read, values);
@@ -285,6 +288,7 @@ fn committed_offsets_outlive_their_coordinator() {
         (answer.topics[0].partitions[0].error_code == 0).then_some(())
     });
     drop(nodes.remove(&before));
+
     let topics = vec![OffsetFetchRequestTopic {
         name: text("t"),
         partition_indexes: vec![0],
@@ -332,6 +336,7 @@ fn controllers_may_be_nodes_of_their_own() {
             }
             .into()
         });
+
     let controller = |(id, port): (i32, u16)| {
         let listener = ("listeners", format!("CONTROLLER://127.0.0.1:{port}"));
         let folder = formatted(id);
@@ -346,6 +351,7 @@ fn controllers_may_be_nodes_of_their_own() {
             ],
         )
     };
+
     let mut controllers = start_all((11..).zip(ports).map(controller).collect());
     let broker = |id| {
         let role = ("process.roles", "broker".to_owned());
@@ -355,6 +361,7 @@ fn controllers_may_be_nodes_of_their_own() {
             vec![role, voters.clone()],
         )
     };
+
     let brokers = start_all((1..=3).map(broker).collect());
     assert_eq!(brokers[&1].cluster_id(), CLUSTER_ID);
     create(&mut brokers[&1].connect(), "a", &[1, 2, 3]);

@@ -58,10 +58,12 @@ fn a_damaged_batch_is_an_error_of_its_own() {
     for value in ["a", "b", "c", "d"] {
         wire.append("t", 0, &[value, value]);
     }
+
     broker.stop();
     let log = broker.data().join("t-0/00000000000000000000.log");
     flip(&log, positions(&log)[1] + 70);
     broker.restart();
+
     let mut wire = broker.connect();
     for (offset, code, expected) in [
         (0, ErrorCode::NONE, &[(0, "a"), (1, "a")][..]),
@@ -85,6 +87,7 @@ fn a_damaged_batch_is_an_error_of_its_own() {
             assert_eq!(found, expected, "offset {offset}");
         }
     }
+
     assert_eq!(wire.append("t", 0, &["e"]), 8);
     assert_eq!(wire.read("t", 0, 4).len(), 5);
 }
@@ -98,6 +101,7 @@ fn a_file_may_be_cut_at_any_time() {
         wire.create("t", 1);
         wire.append("t", 0, &["a"]);
         wire.append("t", 0, &["b".repeat(length).as_str()]);
+
         let path = broker.data().join("t-0/00000000000000000000.log");
         let cut = positions(&path)[1] + 70;
         fs::OpenOptions::new()
@@ -106,6 +110,7 @@ fn a_file_may_be_cut_at_any_time() {
             .unwrap()
             .set_len(cut as u64)
             .unwrap();
+
         // The answer with a long batch has begun when the damage is found, and can only be broken off.
         let first = broker.connect().try_ask(12, &fetch_request(&[("t", 0, 1)]));
         assert_eq!(first.is_ok(), length == 100, "{length}");
@@ -157,6 +162,7 @@ fn a_missing_segment_costs_no_offsets() {
     broker.stop();
     fs::remove_file(broker.data().join("t-0/00000000000000000000.log")).unwrap();
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(
         (
@@ -196,6 +202,7 @@ fn a_damaged_batch_costs_other_groups_nothing() {
         let mut wire = broker.connect();
         wire.create("t", 1);
         wire.find_coordinator("a");
+
         // Batch by batch: 1 for each group, then 2.
         for offset in [1, 2] {
             for group in ["a", "b", "c"] {
@@ -203,6 +210,7 @@ fn a_damaged_batch_costs_other_groups_nothing() {
                 assert_eq!(answer.topics[0].partitions[0].error_code, 0);
             }
         }
+
         broker.stop();
         let log = broker
             .data()
@@ -211,6 +219,7 @@ fn a_damaged_batch_costs_other_groups_nothing() {
         assert_eq!(positions.len(), 6);
         flip(&log, positions[damaged] + 70);
         broker.restart();
+
         let mut wire = broker.connect();
         let expected = match damaged {
             0 => [2, 2, 2],
@@ -237,6 +246,7 @@ fn deleted_records_stay_deleted_after_a_kill() {
     let mut wire = broker.connect();
     wire.create("t", 20);
     wire.create_with("os", 1, &[("mainstem.durability", "os")]);
+
     let logs: Vec<_> = (0..20)
         .map(|index| ("t", index))
         .chain([("os", 0)])
@@ -244,6 +254,7 @@ fn deleted_records_stay_deleted_after_a_kill() {
     for (topic, index) in &logs {
         wire.append(topic, *index, &["a", "b", "c"]);
     }
+
     let topic = |name: &str| DeleteRecordsTopic {
         name: text(name),
         partitions: logs
@@ -255,6 +266,7 @@ fn deleted_records_stay_deleted_after_a_kill() {
             })
             .collect(),
     };
+
     let request = DeleteRecordsRequest {
         topics: vec![topic("t"), topic("os")],
         timeout_ms: 30_000,
@@ -268,6 +280,7 @@ fn deleted_records_stay_deleted_after_a_kill() {
         "{answer:?}"
     );
     assert_eq!(results.count(), 21);
+
     let after = killed(&broker);
     let mut wire = after.connect();
     for (topic, index) in logs {
@@ -288,9 +301,11 @@ fn a_flipped_bit_in_a_topic_id_is_corrected() {
     wire.create("t", 1);
     wire.append("t", 0, &["a", "b"]);
     broker.stop();
+
     let file = broker.data().join("t-0/partition.metadata");
     let whole = fs::read_to_string(&file).unwrap();
     let (start, id) = whole.rsplit_once(' ').unwrap();
+
     // The last character has only two bits of the id.
     for at in [0, 9, 20] {
         let mut other = id.to_owned().into_bytes();
@@ -301,6 +316,7 @@ fn a_flipped_bit_in_a_topic_id_is_corrected() {
         )
         .unwrap();
         broker.restart();
+
         let read = broker.connect().read("t", 0, 0);
         assert_eq!(
             read,
@@ -310,6 +326,7 @@ fn a_flipped_bit_in_a_topic_id_is_corrected() {
         broker.stop();
         assert_eq!(fs::read_to_string(&file).unwrap(), whole);
     }
+
     fs::write(&file, format!("{start} 4L6g3nShT-eMCtK--X86sw")).unwrap();
     broker.restart();
     assert_eq!(broker.connect().list_offset("t", 0, -1).offset, 0);
@@ -344,6 +361,7 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
     wire.create("t", 1);
     (0..10).for_each(|offset| assert_eq!(wire.append("t", 0, &["record"]), offset));
     broker.stop();
+
     let log = broker.data().join("t-0/00000000000000000000.log");
     fs::OpenOptions::new()
         .write(true)
@@ -352,6 +370,7 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
         .set_len(positions(&log)[3] as u64)
         .unwrap();
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(
         (
@@ -360,6 +379,7 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
         ),
         (3, 10)
     );
+
     for from in [3, 9] {
         let batch =
             records::RecordBatch::parse(wire.fetch("t", 0, from).records.unwrap().into_bytes())
@@ -392,6 +412,7 @@ fn records_and_offsets_come_back_from_the_write_ahead_log() {
                 0
             );
         }
+
         let folder = Arc::new(tempfile::tempdir().unwrap());
         let data = folder.path().join("data");
         copy(&broker.data(), &data);
@@ -399,6 +420,7 @@ fn records_and_offsets_come_back_from_the_write_ahead_log() {
             let log = data.join(partition).join("00000000000000000000.log");
             fs::write(&log, &fs::read(&log).unwrap()[..positions(&log)[1]]).unwrap();
         }
+
         let after = TestBroker::in_folder(folder, &[]).unwrap();
         let mut wire = after.connect();
         let found = (
@@ -421,12 +443,14 @@ fn a_batch_that_is_sent_again_is_not_acknowledged_if_its_first_copy_is_lost() {
                 .error_code,
         )
     };
+
     let mut wire = broker.connect();
     wire.create("t", 1);
     assert_eq!(send(&mut wire, 0), ErrorCode::NONE);
     broker.stop();
     fs::remove_file(broker.data().join("t-0/00000000000000000000.log")).unwrap();
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(send(&mut wire, 0), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_eq!(send(&mut wire, 1), ErrorCode::NONE);

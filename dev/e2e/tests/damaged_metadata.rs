@@ -61,6 +61,7 @@ fn the_lines_of_a_damaged_meta_properties_are_given() {
     let (before, _) = whole.split_once("directory.id=").unwrap();
     let other_directory =
         format!("{before}directory.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\nversion=1\n");
+
     for damaged in [None, Some(""), Some(&without_node), Some(&other_directory)] {
         match damaged {
             Some(text) => fs::write(&path, text).unwrap(),
@@ -90,10 +91,12 @@ fn a_folder_from_zookeeper_times_is_named_so() {
         ),
         ("recovery-point-offset-checkpoint", "0\n0\n"),
     ];
+
     let files = files
         .map(|(name, text)| (PathBuf::from(name), text.as_bytes().to_vec()))
         .into();
     write(&data, &files);
+
     let refused = TestBroker::in_folder(folder.clone(), &[])
         .unwrap_err()
         .to_string();
@@ -112,6 +115,7 @@ fn a_damaged_meta_properties_gives_no_new_identity() {
     for number in 0..3 {
         wire.create(&format!("t{number}"), 1);
     }
+
     let cluster_id = broker.cluster_id().to_owned();
     broker.stop();
     let whole = contents(&broker.data());
@@ -132,6 +136,7 @@ fn a_damaged_meta_properties_gives_no_new_identity() {
             .replace(&cluster_id, "another")
             .into_bytes(),
     ));
+
     for damaged in damaged {
         let what = damaged
             .as_deref()
@@ -144,6 +149,7 @@ fn a_damaged_meta_properties_gives_no_new_identity() {
             Some(bytes) => fs::write(data.join(meta), bytes).unwrap(),
             None => fs::remove_file(data.join(meta)).unwrap(),
         }
+
         let before = contents(&data);
         match TestBroker::in_folder(folder.clone(), &[]) {
             Ok(broker) => {

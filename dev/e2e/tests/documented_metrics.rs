@@ -54,6 +54,7 @@ fn the_guide_and_the_dashboard_name_what_is_there() {
         names_in("docs/operations/monitoring.md").is_subset(&at_broker),
         "the guide, and the broker"
     );
+
     let in_dashboard = names_in("packaging/grafana-dashboard.json");
     assert!(!in_dashboard.is_empty());
     let unknown: Vec<_> = in_dashboard.difference(&at_broker).collect();

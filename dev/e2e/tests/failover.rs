@@ -53,6 +53,7 @@ fn all_of_many_partitions_take_writes_after_a_failover() {
         &[ENDLESS_SESSION, ("replica.lag.time.max.ms", "3600000")],
     );
     nodes[&1].create("t", &[&[2, 3, 1][..]; PARTITIONS], &[]);
+
     let mut request = ProduceRequest {
         timeout_ms: 5000,
         ..produce_request("t", 0, batch(&["x"]))
@@ -65,6 +66,7 @@ fn all_of_many_partitions_take_writes_after_a_failover() {
             .partition_data
             .extend(other.partition_data);
     }
+
     let write_all = |node: &Node| {
         eventually("all partitions acknowledge", || {
             let response = node.connect().ask(12, &request).responses.remove(0);
@@ -100,6 +102,7 @@ fn a_coordinator_need_not_wait_for_the_next_heartbeat() {
     });
     nodes.remove(&3);
     nodes[&2].wait_for_metric("kafka_brokers", 2.0);
+
     let request = OffsetFetchRequest {
         group_id: text("g"),
         topics: None,
@@ -125,6 +128,7 @@ impl PlayedBroker {
         let mut controller = Node::new(1, &voters, &[ENDLESS_SESSION]);
         controller.start();
         controller.wait_until_ready();
+
         let features = controller.connect().latest(&protocol::ApiVersionsRequest {
             client_software_name: text("test"),
             client_software_version: text("1"),
@@ -157,6 +161,7 @@ impl PlayedBroker {
             log_dirs: vec![Uuid::from_u128(5000)],
             ..Default::default()
         };
+
         let mut wire = Wire::to(voters[&1]);
         let registered = wire.ask(4, &registration);
         assert_eq!(ErrorCode(registered.error_code), ErrorCode::NONE);
@@ -222,6 +227,7 @@ fn a_restarted_broker_replaces_its_registration_and_a_copy_does_not() {
         registration,
         epoch,
     } = PlayedBroker::join(free_port());
+
     for (previous_broker_epoch, directory, expected) in [
         (-1, 5000, ErrorCode::DUPLICATE_BROKER_REGISTRATION),
         (epoch, 6000, ErrorCode::DUPLICATE_BROKER_REGISTRATION),

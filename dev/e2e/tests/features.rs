@@ -66,6 +66,7 @@ fn a_new_cluster_has_kafkas_levels_and_keeps_those_that_are_set() {
         Ok(())
     );
     broker.restart();
+
     let mut wire = broker.connect();
     assert_eq!(levels(&mut wire), [0; 4]);
     assert_eq!(update(&mut wire, &DEFAULTS), Ok(()));
@@ -78,11 +79,13 @@ fn no_feature_is_raised_while_an_earlier_release_is_registered() {
     let mut node = Node::new(1, &voters, &[]);
     node.start();
     node.wait_until_ready();
+
     let mut wire = node.connect();
     assert_eq!(
         update(&mut wire, &DEFAULTS.map(|(name, _)| (name, 0))),
         Ok(())
     );
+
     let feature = |(name, min_supported_version, max_supported_version)| Feature {
         name: text(name),
         min_supported_version,
@@ -114,6 +117,7 @@ fn no_feature_is_raised_while_an_earlier_release_is_registered() {
         ErrorCode(Wire::to(voters[&1]).latest(&registration).error_code),
         ErrorCode::NONE
     );
+
     for default in DEFAULTS {
         let refusal = update(&mut wire, &[default]).unwrap_err();
         assert!(
@@ -122,6 +126,7 @@ fn no_feature_is_raised_while_an_earlier_release_is_registered() {
             "{refusal}"
         );
     }
+
     assert_eq!(
         wire.latest(&UnregisterBrokerRequest { broker_id: 2 })
             .error_code,

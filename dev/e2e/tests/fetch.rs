@@ -49,6 +49,7 @@ fn a_fetch_waits_for_min_bytes() {
     let mut consumer = broker.connect();
     let mut producer = broker.connect();
     producer.create("t", 2);
+
     let one = batch(&["x"]);
     let request = FetchRequest {
         max_wait_ms: FOR_EVER_MS,
@@ -58,6 +59,7 @@ fn a_fetch_waits_for_min_bytes() {
     consumer.send(12, &request);
     producer.produce("t", 0, one.clone());
     producer.produce("t", 1, one.clone());
+
     let parts = parts(consumer.receive::<FetchRequest>(12).1);
     assert_eq!(
         parts.iter().map(size).collect::<Vec<_>>(),
@@ -91,6 +93,7 @@ fn a_fetch_gives_what_there_is_in_the_end() {
     wire.create("t", 3);
     let one = batch(&["x"]);
     wire.produce("t", 1, one.clone());
+
     let wanted = [("t", 0, 0), ("t", 1, 0), ("t", 2, 0)];
     let request = FetchRequest {
         max_wait_ms: 20,
@@ -114,6 +117,7 @@ fn a_fetch_does_not_wait_at_the_end_of_a_segment() {
     for _ in 0..3 {
         wire.produce("t", 0, large.clone());
     }
+
     let request = |offset| FetchRequest {
         max_wait_ms: FOR_EVER_MS,
         min_bytes: 40 << 20,
@@ -126,6 +130,7 @@ fn a_fetch_does_not_wait_at_the_end_of_a_segment() {
             "asked for {offset}"
         );
     }
+
     // The last segment can still grow.
     wire.send(12, &request(2));
     assert!(!wire.has_bytes_within(std::time::Duration::from_millis(30)));
@@ -164,12 +169,14 @@ fn a_deleted_topic_does_not_wait() {
             ..fetch_request(&[("t", 0, 0)])
         },
     );
+
     let request = protocol::DeleteTopicsRequest {
         topic_names: vec![testkit::text("t")],
         timeout_ms: 30_000,
         ..Default::default()
     };
     assert_eq!(admin.ask(5, &request).responses[0].error_code, 0);
+
     let code = part(consumer.receive::<FetchRequest>(12).1).error_code;
     assert_eq!(ErrorCode(code), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
@@ -186,6 +193,7 @@ fn one_batch_is_always_returned() {
         wire.produce("t", partition, large.clone());
         wire.produce("t", partition, large.clone());
     }
+
     let wanted = [("t", 0, 0), ("t", 1, 0), ("t", 2, 0)];
     let sizes = |wire: &mut Wire, max_bytes: i32, partition_max_bytes: i32| {
         let mut request = FetchRequest {
@@ -200,6 +208,7 @@ fn one_batch_is_always_returned() {
             .map(|part| size(part) / large.len())
             .collect::<Vec<_>>()
     };
+
     let one = i32::try_from(large.len()).unwrap();
     assert_eq!(sizes(&mut wire, 1, 1), [0, 1, 0]);
     assert_eq!(sizes(&mut wire, 0, 0), [0, 1, 0]);
@@ -264,6 +273,7 @@ fn offsets_out_of_range() {
             (code, is_empty),
             "asked for {offset}"
         );
+
         let expected = if code == ErrorCode::NONE {
             (3, 2)
         } else {
@@ -288,6 +298,7 @@ fn consumers_read_up_to_the_high_watermark() {
         acks: 0,
         ..produce_request("t", 0, batch(&["x"]))
     };
+
     for replica_id in [-1, -2].repeat(10) {
         wire.send(9, &silent);
         let part = part(wire.ask(
@@ -297,6 +308,7 @@ fn consumers_read_up_to_the_high_watermark() {
                 ..fetch_request(&[("t", 0, 0)])
             },
         ));
+
         let seen = values_in(part.records)
             .last()
             .map_or(0, |(offset, _)| offset + 1);
@@ -399,6 +411,7 @@ fn diverging_epochs_are_told() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["a", "b"]);
+
     let epoch = next_epoch(&mut broker);
     let mut wire = broker.connect();
     wire.append("t", 0, &["c"]);
@@ -429,6 +442,7 @@ fn a_reader_behind_the_start_is_out_of_range_whatever_its_epoch() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["a", "b"]);
+
     let epoch = next_epoch(&mut broker);
     let mut wire = broker.connect();
     wire.append("t", 0, &["c", "d"]);
@@ -493,6 +507,7 @@ fn batches_are_returned_as_they_are() {
         Compression::Lz4,
         Compression::Zstd,
     ];
+
     let sent: Vec<_> = codecs
         .iter()
         .map(|codec| filled(BatchBuilder::new(*codec), &["some", "values", "values"]))
@@ -500,6 +515,7 @@ fn batches_are_returned_as_they_are() {
     for batch in &sent {
         assert_eq!(wire.produce("t", 0, batch.clone()).error_code, 0);
     }
+
     let fetched = wire.fetch("t", 0, 0).records.unwrap().into_bytes();
     let stored: Vec<_> = Batches::new(fetched)
         .map(|batch| batch.unwrap().into_bytes())
@@ -523,6 +539,7 @@ fn long_batches_leave_their_files_unchanged() {
         ]);
         let mut wire = broker.connect();
         wire.create("t", 2);
+
         let values = [40_000, 3, 700_001].map(|size| {
             (0..size)
                 .map(|at| char::from(b'a' + (at % 23) as u8))
@@ -534,6 +551,7 @@ fn long_batches_leave_their_files_unchanged() {
         {
             wire.append("t", partition, &[value]);
         }
+
         for round in 0..3 {
             if round == 1 {
                 broker.restart();
@@ -565,6 +583,7 @@ fn a_damaged_batch_is_told_and_can_be_passed_over() {
     for _ in 0..3 {
         wire.produce("t", 0, one.clone());
     }
+
     let path = broker.data().join("t-0/00000000000000000000.log");
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[2 * one.len() - 3] ^= 1;
@@ -590,6 +609,7 @@ fn errors_stay_with_their_partition() {
     let mut wire = broker.connect();
     let id = wire.create("t", 1);
     wire.append("t", 0, &["x"]);
+
     let wanted = [("none", 0, 0), ("t", 9, 0), ("t", 0, 77), ("t", 0, 0)];
     let codes = |response| {
         parts(response)
@@ -597,6 +617,7 @@ fn errors_stay_with_their_partition() {
             .map(|part| (part.error_code, size(part) > 0))
             .collect::<Vec<_>>()
     };
+
     for version in 4..=12 {
         let answered = codes(wire.ask(version, &fetch_request(&wanted)));
         assert_eq!(
@@ -605,6 +626,7 @@ fn errors_stay_with_their_partition() {
             "version {version}"
         );
     }
+
     let mut request = by_id(fetch_request(&wanted), id);
     request.topics[0].topic_id = Uuid::from_u128(1);
     assert_eq!(
@@ -623,6 +645,7 @@ fn the_leader_is_named_where_the_client_is_behind() {
     let request = with(by_id(fetch_request(&[("t", 0, 0)]), id), |part| {
         part.current_leader_epoch = epoch - 1
     });
+
     for (version, named) in [(15, false), (16, true), (18, true)] {
         let response = wire.ask(version, &request);
         let endpoints: Vec<_> = response
@@ -636,6 +659,7 @@ fn the_leader_is_named_where_the_client_is_behind() {
             vec![]
         };
         assert_eq!(endpoints, expected, "version {version}");
+
         let part = part(response);
         assert_eq!(ErrorCode(part.error_code), ErrorCode::FENCED_LEADER_EPOCH);
         let leader = (

@@ -100,6 +100,7 @@ fn the_write_ahead_log_gives_way_on_a_full_disk() {
     let mut wire = broker.connect();
     let value = "x".repeat(500);
     wire.create("t", 2);
+
     let mut acknowledged = [0, 0];
     let mut produce = |partition: usize| {
         let code = ErrorCode(
@@ -114,12 +115,14 @@ fn the_write_ahead_log_gives_way_on_a_full_disk() {
         code == ErrorCode::NONE
     };
     assert!((0..100).all(|number| produce(number % 2)) && has_wal());
+
     let ballast = data.join("ballast");
     fill(&ballast);
     assert!(
         (0..1000).any(|number| !produce(number % 2)),
         "the disk is never full"
     );
+
     // It may have gone while the disk was filled. Then the ballast has its room.
     eventually("it gives up its room", || (!has_wal()).then_some(()));
     assert!(
@@ -241,6 +244,7 @@ fn a_full_disk_refuses_new_topics_only() {
     let settings = [("metadata.log.max.record.bytes.between.snapshots", "1000")];
     let mut broker = TestBroker::in_folder(folder, &settings).unwrap();
     let mut expected = BTreeSet::new();
+
     for round in 0..3 {
         let mut wire = broker.connect();
         for number in 0..5 {
@@ -249,6 +253,7 @@ fn a_full_disk_refuses_new_topics_only() {
             wire.append(&name, 0, &["x"]);
             expected.insert(name);
         }
+
         let ballast = data.join("ballast");
         fill(&ballast);
         for restarted in [false, true] {
@@ -256,9 +261,11 @@ fn a_full_disk_refuses_new_topics_only() {
                 let name = format!("refused-{number}");
                 assert_eq!(create(&mut wire, &name), ErrorCode::KAFKA_STORAGE_ERROR);
             }
+
             let name = format!("made-{round}-{}", usize::from(restarted));
             assert_eq!(delete(&mut wire, &name), ErrorCode::NONE);
             expected.remove(&name);
+
             // What the topic had is free now, or soon.
             fill(&data.join("more-ballast"));
             assert_eq!(topics(&mut wire), expected);
@@ -271,6 +278,7 @@ fn a_full_disk_refuses_new_topics_only() {
                 wire = broker.connect();
             }
         }
+
         fs::remove_file(data.join("more-ballast")).unwrap();
         fs::remove_file(&ballast).unwrap();
         let last = format!("last-{round}");
@@ -278,6 +286,7 @@ fn a_full_disk_refuses_new_topics_only() {
         wire.append(&last, 0, &["x"]);
         expected.insert(last);
     }
+
     assert_eq!(topics(&mut broker.connect()), expected);
     broker.stop();
 }
@@ -299,6 +308,7 @@ fn compaction_waits_for_room() {
         ("file.delete.delay.ms", "0"),
     ];
     wire.create_with("t", 1, &compacted);
+
     let value = vec![7; 10_000];
     let put = |wire: &mut Wire, key: &str| {
         let record = NewRecord {
@@ -314,6 +324,7 @@ fn compaction_waits_for_room() {
         )
         .error_code
     };
+
     for number in 0..200 {
         // Every other record is replaced, so half of each segment must be written again.
         assert_eq!(
@@ -328,6 +339,7 @@ fn compaction_waits_for_room() {
             0
         );
     }
+
     let ballast = data.join("ballast");
     fill(&ballast);
     let request = {
@@ -346,12 +358,14 @@ fn compaction_waits_for_room() {
             validate_only: false,
         }
     };
+
     // The metadata log has room that it reserved, or needs some.
     if wire.latest(&request).responses[0].error_code != 0 {
         fs::remove_file(&ballast).unwrap();
         assert_eq!(wire.latest(&request).responses[0].error_code, 0);
         fill(&ballast);
     }
+
     assert_eq!(wire.fetch("t", 0, 0).error_code, 0);
     fs::remove_file(&ballast).unwrap();
     eventually("the first record is gone", || {

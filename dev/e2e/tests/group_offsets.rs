@@ -83,6 +83,7 @@ impl Consumer {
             protocols: vec![protocol],
             ..Default::default()
         };
+
         let joined = wire.ask(3, &request);
         assert_eq!(joined.error_code, 0);
         let sync = SyncGroupRequest {
@@ -129,6 +130,7 @@ fn who_may_commit() {
         ErrorCode::NONE,
         "a simple group"
     );
+
     let consumer = Consumer::join(&mut wire, "g");
     assert_eq!(
         commit_as(&mut wire, 9, &nobody),
@@ -138,6 +140,7 @@ fn who_may_commit() {
         commit_as(&mut wire, 9, &consumer.commit("g", 2)),
         ErrorCode::NONE
     );
+
     let changed = |change: &dyn Fn(&mut OffsetCommitRequest)| {
         let mut request = consumer.commit("g", 3);
         change(&mut request);
@@ -159,6 +162,7 @@ fn who_may_commit() {
     ] {
         assert_eq!(commit_as(&mut wire, 9, &request), code);
     }
+
     assert_eq!(committed(&mut wire, "g", 0).committed_offset, 2);
     let unknown = OffsetCommitRequest {
         generation_id_or_member_epoch: 3,
@@ -184,12 +188,14 @@ fn metadata_comes_back() {
     let mut request = with_metadata(commit_request("g", "t", 0, 5), &fits);
     request.topics[0].partitions[0].committed_leader_epoch = 3;
     assert_eq!(commit_as(&mut wire, 9, &request), ErrorCode::NONE);
+
     let found = committed(&mut wire, "g", 0);
     assert_eq!(
         (found.committed_offset, found.committed_leader_epoch),
         (5, 3)
     );
     assert_eq!(found.metadata.as_deref(), Some(&*fits));
+
     let request = with_metadata(commit_request("g", "t", 0, 6), &too_long);
     assert_eq!(
         commit_as(&mut wire, 9, &request),
@@ -209,6 +215,7 @@ fn commits_are_answered_one_by_one() {
             .topics
             .extend(commit_request("g", topic, partition, 1).topics);
     }
+
     let answer = wire.ask(9, &request);
     let codes: Vec<_> = answer
         .topics
@@ -216,6 +223,7 @@ fn commits_are_answered_one_by_one() {
         .map(|topic| topic.partitions[0].error_code)
         .collect();
     assert_eq!(codes, [0, 3, 3, 0]);
+
     let id = wire.create("by-id", 1);
     let mut request = commit_request("g", "", 0, 7);
     for (id, code) in [
@@ -237,6 +245,7 @@ fn offsets_are_fetched() {
         topics: None,
         ..Default::default()
     };
+
     for version in 2..=7 {
         let answer = wire.ask(version, &all);
         assert_eq!(
@@ -251,6 +260,7 @@ fn offsets_are_fetched() {
             .collect();
         assert_eq!(found, [(1, 7)], "version {version}");
     }
+
     for (group, partition) in [("g", 0), ("g", 9), ("none", 0)] {
         let missing = committed(&mut wire, group, partition);
         assert_eq!(
@@ -263,6 +273,7 @@ fn offsets_are_fetched() {
         );
         assert_eq!(missing.metadata.as_deref(), Some(""));
     }
+
     let nothing = wire.ask(
         7,
         &OffsetFetchRequest {
@@ -301,6 +312,7 @@ fn offsets_of_several_groups() {
         commit_as(&mut wire, 9, &commit_request("g2", "u", 0, 2)),
         ErrorCode::NONE
     );
+
     let group = |group: &str, topics| OffsetFetchRequestGroup {
         group_id: text(group),
         topics,
@@ -310,6 +322,7 @@ fn offsets_of_several_groups() {
         groups: vec![group("g1", None), group("g2", None)],
         ..Default::default()
     };
+
     for version in 8..=10 {
         let answer = wire.ask(version, &all);
         let found: Vec<_> = answer
@@ -323,6 +336,7 @@ fn offsets_of_several_groups() {
             })
             .collect();
         assert_eq!(found, [("g1", 1), ("g2", 2)], "version {version}");
+
         let second = &answer.groups[1].topics[0];
         assert_eq!(
             (&*second.name, second.topic_id),
@@ -333,6 +347,7 @@ fn offsets_of_several_groups() {
             }
         );
     }
+
     let by_id = |topic_id| OffsetFetchRequestTopics {
         topic_id,
         partition_indexes: vec![0],
@@ -346,6 +361,7 @@ fn offsets_of_several_groups() {
             ..Default::default()
         },
     );
+
     let mut found: Vec<_> = answer.groups[0]
         .topics
         .iter()
@@ -376,6 +392,7 @@ fn stored(wire: &mut Wire) -> Vec<(Vec<u8>, bool)> {
         if bytes.is_empty() {
             return all;
         }
+
         for batch in Batches::new(bytes) {
             let batch = batch.unwrap();
             from = batch.next_offset().0;
@@ -426,6 +443,7 @@ fn offsets_go_with_their_topic() {
         commit_as(&mut wire, 9, &commit_request("g", "u", 0, 2)),
         ErrorCode::NONE
     );
+
     let delete = DeleteTopicsRequest {
         topic_names: vec![text("t")],
         timeout_ms: 30_000,
@@ -441,6 +459,7 @@ fn offsets_go_with_their_topic() {
         -1,
         "its successor begins anew"
     );
+
     let all = wire.ask(
         7,
         &OffsetFetchRequest {
@@ -507,6 +526,7 @@ fn the_topic_of_offsets_stays_small() {
                 written += 100;
             }
         }
+
         eventually("only the last commits are left", || {
             (size() <= LIMIT).then_some(())
         });
@@ -544,6 +564,7 @@ fn groups_are_deleted() {
             .map(|result| ErrorCode(result.error_code))
             .collect::<Vec<_>>()
     };
+
     let codes = delete(&mut wire, &["empty", "busy", "none"]);
     assert_eq!(
         codes,
@@ -568,6 +589,7 @@ fn offsets_are_deleted() {
     let mut request = consumer.commit("g", 1);
     request.topics.extend(commit_request("g", "u", 0, 2).topics);
     wire.ask(9, &request);
+
     let delete = |wire: &mut Wire, group: &str, topic: &str, partition_index| {
         let partitions = vec![OffsetDeleteRequestPartition { partition_index }];
         let topics = vec![OffsetDeleteRequestTopic {
@@ -624,6 +646,7 @@ fn groups_are_described() {
         );
         assert_eq!(group.error_message.is_some(), version >= 6);
     }
+
     let consumer = Consumer::join(&mut wire, "g");
     let request = DescribeGroupsRequest {
         groups: vec![text("g")],
@@ -639,6 +662,7 @@ fn groups_are_described() {
         ("Stable", "consumer", "range")
     );
     assert!(group.authorized_operations > 0);
+
     let member = &group.members[0];
     assert_eq!(
         (&member.member_id, &*member.client_id, &*member.client_host),
@@ -670,6 +694,7 @@ fn groups_are_listed() {
         names.sort();
         names
     };
+
     for version in 0..=5 {
         assert_eq!(
             list(&mut wire, version, &[], &[]),
@@ -677,6 +702,7 @@ fn groups_are_listed() {
             "version {version}"
         );
     }
+
     for (states, types, expected) in [
         (&["Stable"][..], &[][..], &["stable"][..]),
         (&["stable"], &[], &["stable"]),
@@ -693,6 +719,7 @@ fn groups_are_listed() {
             "{states:?} {types:?}"
         );
     }
+
     let answer = wire.ask(5, &ListGroupsRequest::default());
     let stable = answer
         .groups

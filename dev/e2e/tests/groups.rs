@@ -166,14 +166,17 @@ fn stable(members: &mut [Member]) {
         if i > 0 {
             before[0].sees_a_round();
         }
+
         before.iter_mut().for_each(Member::begin_join);
         for member in before.iter_mut().chain(from_here.first_mut()) {
             assert_eq!(ErrorCode(member.end_join().error_code), ErrorCode::NONE);
         }
+
         for member in &mut members[..=i] {
             // The leader is the first to have joined; whoever is not waits.
             member.begin_sync(&[]);
         }
+
         for member in &mut members[..=i] {
             assert_eq!(ErrorCode(member.end_sync().error_code), ErrorCode::NONE);
         }
@@ -217,6 +220,7 @@ fn a_member_gets_its_id_first() {
         assert_eq!(refused.generation_id, -1);
         member.request.member_id = Text::default();
     }
+
     let joined = member.join();
     assert_eq!(
         (
@@ -226,6 +230,7 @@ fn a_member_gets_its_id_first() {
         ),
         (0, 1, true)
     );
+
     let mut stranger = Member::new(&broker).with(|request| request.member_id = text("made-up"));
     assert_eq!(
         ErrorCode(stranger.join().error_code),
@@ -264,6 +269,7 @@ fn a_group_has_a_name() {
         ErrorCode(member.wire.ask(4, &HeartbeatRequest::default()).error_code),
         ErrorCode::INVALID_GROUP_ID
     );
+
     let sync = SyncGroupRequest {
         protocol_type: None,
         protocol_name: None,
@@ -324,6 +330,7 @@ fn protocols_must_agree() {
         Member::new(&broker).with(|request| request.protocols = protocols(&["range", "sticky"]))
     ];
     stable(&mut members);
+
     let refused = |change: &dyn Fn(&mut JoinGroupRequest)| {
         let mut member = Member::new(&broker).with(change);
         ErrorCode(member.wire.ask(9, &member.request).error_code)
@@ -363,6 +370,7 @@ fn heartbeats_say_where_the_group_is() {
     member.generation -= 1;
     assert_eq!(member.heartbeat(), ErrorCode::ILLEGAL_GENERATION);
     member.generation += 1;
+
     let id = std::mem::replace(&mut member.request.member_id, text("made-up"));
     assert_eq!(member.heartbeat(), ErrorCode::UNKNOWN_MEMBER_ID);
     member.request.member_id = id;
@@ -416,18 +424,21 @@ fn only_the_leader_learns_the_members() {
     let mut second = Member::new(&broker);
     second.begin_join();
     first.sees_a_round();
+
     let of_first = first.join();
     let of_second = second.end_join();
     assert_eq!(
         (&of_first.leader, &of_second.leader),
         (&first.id(), &first.id())
     );
+
     let mut known: Vec<_> = of_first
         .members
         .iter()
         .map(|member| (member.member_id.clone(), &member.metadata[..]))
         .collect();
     known.sort();
+
     let mut expected = [
         (first.id(), &b"metadata"[..]),
         (second.id(), &b"metadata"[..]),
@@ -462,6 +473,7 @@ fn followers_wait_for_the_leader() {
     ];
     stable(&mut members);
     another_round(&mut members);
+
     let [leader, follower, other] = &mut members;
     follower.begin_sync(&[]);
     other.begin_sync(&[]);
@@ -469,6 +481,7 @@ fn followers_wait_for_the_leader() {
         !follower.wire.has_bytes_within(Duration::from_millis(20)),
         "the follower did not wait"
     );
+
     let leader_id = leader.id();
     let follower_id = follower.id();
     assert_eq!(
@@ -517,12 +530,14 @@ fn a_sync_must_fit_the_round() {
         ErrorCode::ILLEGAL_GENERATION
     );
     member.generation -= 1;
+
     let names = std::mem::replace(&mut member.request.protocols, protocols(&["other"]));
     assert_eq!(
         ErrorCode(member.sync(&[]).error_code),
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL
     );
     member.request.protocols = names;
+
     let answer = member.sync(&[]);
     assert_eq!(
         (
@@ -543,6 +558,7 @@ fn a_static_member_comes_back() {
     leader.join();
     let leader_id = leader.id();
     assert_eq!(*leader.sync(&[(&leader_id, b"mine")]).assignment, *b"mine");
+
     let mut again = Member::instance(&broker, "i1");
     let joined = again.join();
     assert_eq!(
@@ -555,6 +571,7 @@ fn a_static_member_comes_back() {
         joined.skip_assignment,
         "a leader that comes back need not assign again"
     );
+
     let synced = again.sync(&[]);
     assert_eq!(
         (ErrorCode(synced.error_code), &synced.assignment[..]),
@@ -582,6 +599,7 @@ fn members_leave_together() {
         Member::new(&broker),
     ];
     stable(&mut members);
+
     let by = |member_id: Text, instance: Option<&str>| MemberIdentity {
         member_id,
         group_instance_id: instance.map(text),
@@ -598,6 +616,7 @@ fn members_leave_together() {
         ],
         ..Default::default()
     };
+
     let answer = broker.connect().latest(&request);
     let codes: Vec<_> = answer
         .members
@@ -613,12 +632,14 @@ fn members_leave_together() {
             vec![ErrorCode::NONE, fenced, unknown, ErrorCode::NONE, unknown]
         )
     );
+
     let left: Vec<_> = describe(&broker)
         .members
         .iter()
         .map(|member| member.group_instance_id.clone())
         .collect();
     assert_eq!(left, [Some(text("i2"))]);
+
     // Before version 3 there is one, and its error is the answer's.
     let one = |member_id| LeaveGroupRequest {
         group_id: text(GROUP),
@@ -659,15 +680,18 @@ fn who_waits_in_a_round_is_alive() {
     let broker = broker_with(&[SHORT_SESSIONS]);
     let mut members = [Member::new(&broker)];
     stable(&mut members);
+
     let [mut first] = members;
     let mut second = Member::new(&broker)
         .with(|request| request.session_timeout_ms = SESSION.as_millis().try_into().unwrap());
     second.begin_join();
+
     let begun = Instant::now();
     eventually("three sessions have passed", || {
         assert!([ErrorCode::NONE, ErrorCode::REBALANCE_IN_PROGRESS].contains(&first.heartbeat()));
         (begun.elapsed() > 3 * SESSION).then_some(())
     });
+
     let joined = first.join();
     assert_eq!((joined.generation_id, joined.members.len()), (2, 2));
     assert_eq!(second.end_join().generation_id, 2);
@@ -682,6 +706,7 @@ fn a_group_outlives_a_restart() {
     let before = describe(&broker);
     broker.restart();
     broker.connect().find_coordinator(GROUP);
+
     let after = eventually("the group is loaded", || {
         Some(describe(&broker)).filter(|group| group.error_code == 0)
     });
@@ -693,6 +718,7 @@ fn a_group_outlives_a_restart() {
         ),
         (&before.group_state, &before.protocol_data, 2)
     );
+
     for member in &mut members {
         member.wire = broker.connect();
         assert_eq!(member.heartbeat(), ErrorCode::NONE);
@@ -709,6 +735,7 @@ fn group_state_that_cannot_be_read_is_passed_over() {
     let id = member.id();
     assert_eq!(member.sync(&[(&id, b"a")]).error_code, 0);
     broker.stop();
+
     // Said to be compressed, which it is not.
     let unreadable = tampered(&batch(&["x"]), |header| header.attributes.0 = 1);
     std::fs::write(
@@ -722,6 +749,7 @@ fn group_state_that_cannot_be_read_is_passed_over() {
     member.wire = broker.connect();
     member.wire.find_coordinator(GROUP);
     assert_eq!(member.heartbeat(), ErrorCode::UNKNOWN_MEMBER_ID);
+
     let listed = member.wire.latest(&ListGroupsRequest::default());
     assert_eq!((listed.error_code, listed.groups.len()), (0, 0));
 }

@@ -189,6 +189,7 @@ fn no_crowd_exhausts_the_broker_or_holds_it_up() {
             send_some(&mut stream, &bytes);
             crowd.push(stream);
         }
+
         let mut most_used = 0;
         for _ in 0..5 {
             check(&broker, &mut good, who);
@@ -200,6 +201,7 @@ fn no_crowd_exhausts_the_broker_or_holds_it_up() {
                 .for_each(|stream| drop(stream.read(&mut [0; 1])));
             most_used = most_used.max(used(&broker));
         }
+
         let most_held = PEAK_HELD.load(Relaxed).saturating_sub(before);
         let held = HELD.load(Relaxed).saturating_sub(before);
         println!(

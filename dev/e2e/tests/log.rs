@@ -120,6 +120,7 @@ fn deleted_records_free_their_segments() {
             ("file.delete.delay.ms", "0"),
         ],
     );
+
     for _ in 0..3 {
         append(&mut wire, 700_000, now_ms());
     }
@@ -132,6 +133,7 @@ fn deleted_records_free_their_segments() {
             .count()
     };
     assert_eq!(segments(), 3);
+
     let request = protocol::DeleteRecordsRequest {
         topics: vec![protocol::delete_records::request::DeleteRecordsTopic {
             name: text("t"),
@@ -155,6 +157,7 @@ fn segments_are_closed_by_age() {
     wire.create_with("t", 1, &[("segment.ms", "1000"), ("retention.ms", "-1")]);
     append(&mut wire, 10, now_ms() - HOUR);
     append(&mut wire, 10, now_ms());
+
     let files = fs::read_dir(broker.data().join("t-0"))
         .unwrap()
         .map(|entry| entry.unwrap().file_name());
@@ -185,6 +188,7 @@ fn compacted_topics_do_not_age() {
     );
     append(&mut wire, 10, now_ms() - HOUR);
     wire.create_with("aging", 1, &[("retention.ms", "60000")]);
+
     let old = NewRecord {
         timestamp: now_ms() - HOUR,
         value: Some(b"x"),

@@ -45,6 +45,7 @@ fn places(wire: &mut Wire) -> Vec<&'static str> {
                 .partitions[0],
         )
     });
+
     let kind = |replica: Option<(bool, i64)>| match replica {
         None => "",
         Some((false, _)) => "log",
@@ -135,6 +136,7 @@ fn leader_and_follower_move_while_they_are_written_and_read() {
         own.map(|(key, value)| (key, value.to_owned())).into()
     });
     cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
+
     let elsewhere = folder.path().join("3/b");
     assert_eq!(
         move_to(&mut cluster.connect(3), "t", &elsewhere),
@@ -146,6 +148,7 @@ fn leader_and_follower_move_while_they_are_written_and_read() {
             .all(|id| places(&mut cluster.connect(*id)).contains(&"log"))
             .then_some(())
     });
+
     let count = thread::scope(|scope| {
         let mover = scope.spawn(|| {
             for (index, expected) in [(1, ["", "log"]), (0, ["log", ""]), (1, ["", "log"])] {
@@ -158,6 +161,7 @@ fn leader_and_follower_move_while_they_are_written_and_read() {
                 }
             }
         });
+
         let mut wire = cluster.connect(1);
         let mut count = 0;
         while !mover.is_finished() {
@@ -170,6 +174,7 @@ fn leader_and_follower_move_while_they_are_written_and_read() {
     });
     assert_eq!(cluster.connect(1).read("t", 0, 0).len() as i64, count);
     assert_eq!(cluster.partition(1, "t").unwrap().isr_nodes.len(), 2);
+
     let [leader, follower] = [&first.0[1], &second.0[1]]
         .map(|path| std::fs::read(path.join("t-0/00000000000000000000.log")).unwrap());
     assert!(leader == follower);

@@ -85,6 +85,7 @@ fn alter(wire: &mut Wire, broker: &str, key: &str, value: &str) -> Result<(), St
         })
         .responses
         .remove(0);
+
     if response.error_code == 0 {
         Ok(())
     } else {
@@ -108,6 +109,7 @@ fn authenticate(
         .error_code,
         0
     );
+
     let (mut message, mut client) = started.unwrap();
     loop {
         let response = wire.ask(
@@ -116,6 +118,7 @@ fn authenticate(
                 auth_bytes: message.into(),
             },
         );
+
         if response.error_code != 0 {
             assert_eq!(
                 response.error_code,
@@ -123,6 +126,7 @@ fn authenticate(
             );
             return Err(response.error_message.unwrap().to_string());
         }
+
         match client.respond(&response.auth_bytes).unwrap() {
             Some(next) => message = next,
             None => return Ok(response.session_lifetime_ms),
@@ -140,6 +144,7 @@ fn add_scram_user(wire: &mut Wire, hash: Hash, name: &str, password: &str) {
         salt: salt.to_vec().into(),
         salted_password: hash.salted(password, salt, iterations).into(),
     };
+
     let request = AlterUserScramCredentialsRequest {
         upsertions: vec![upsertion.clone()],
         ..Default::default()

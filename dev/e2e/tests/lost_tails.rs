@@ -38,6 +38,7 @@ impl Scene {
             ("transaction.state.log.replication.factor", "1"),
             ("share.coordinator.state.topic.replication.factor", "1"),
         ];
+
         let nodes = cluster(count, 1, &[settings, &own].concat());
         for topic in [
             "__consumer_offsets",
@@ -46,6 +47,7 @@ impl Scene {
         ] {
             nodes[&1].create(topic, &[&[1]], &[]);
         }
+
         nodes[&1].create(
             "t",
             &[replicas],
@@ -102,8 +104,10 @@ impl Scene {
                 .into_iter()
                 .filter(|(path, _)| path.starts_with(&folder));
             write(self);
+
             let node = self.nodes.get_mut(&1).unwrap();
             let disk = node.disk.kill();
+
             // Checkpoints are written at intervals, so a power cut usually comes before they know of the tail.
             for (path, _) in disk.files() {
                 let proves_kill = path.ends_with(".mainstem-last-run");
@@ -114,10 +118,12 @@ impl Scene {
                     disk.remove_file(&path).unwrap();
                 }
             }
+
             before.for_each(|(path, content)| disk.plant(path, content));
             node.stop();
             node.disk = disk;
         }
+
         let node = self.nodes.get_mut(&self.leader).unwrap();
         node.start();
         node.wait_until_ready();
@@ -155,6 +161,7 @@ fn an_offset_without_a_leader_epoch_goes_back_to_the_cut() {
             }
         });
         assert_eq!(scene.leader().append("t", 0, &["new"; 4]), 2);
+
         let wire = &mut scene.coordinator();
         assert_eq!(
             ["ahead", "behind", "with epoch"].map(|group| committed(wire, group)),

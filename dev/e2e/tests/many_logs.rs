@@ -62,6 +62,7 @@ fn a_creation_that_is_sent_again_finds_its_own_topics() {
         &connect("b").latest(&creation(300, 60_000)),
         ErrorCode::TOPIC_ALREADY_EXISTS,
     );
+
     let made = connect("a").latest(&creation(300, 60_000));
     assert_all(&made, ErrorCode::NONE);
     assert!(
@@ -69,6 +70,7 @@ fn a_creation_that_is_sent_again_finds_its_own_topics() {
             .iter()
             .all(|topic| !topic.topic_id.is_nil() && topic.num_partitions == 1)
     );
+
     // Now it has been told.
     assert_all(
         &connect("a").latest(&creation(300, 60_000)),
@@ -85,6 +87,7 @@ fn a_thousand_topics_in_one_request() {
     for i in [0, 499, 999] {
         assert_eq!(wire.append(&format!("t_{i}"), 0, &["a"]), 0);
     }
+
     broker.restart();
     let mut wire = broker.connect();
     assert_eq!(wire.append("t_999", 0, &["b"]), 1);

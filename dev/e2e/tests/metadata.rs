@@ -109,6 +109,7 @@ fn missing_topics_are_created() {
         topics(&wire.ask(12, &named(&["new"]))),
         [("new".to_owned(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, 0)]
     );
+
     let answered = topics(&wire.ask(12, &creating(&["new", "new"])));
     assert!(answered.iter().all(|(name, code, _)| {
         name == "new"
@@ -124,6 +125,7 @@ fn missing_topics_are_created() {
         [("new".to_owned(), ErrorCode::NONE, 4)]
     );
     wire.append("new", 3, &["it can be used at once"]);
+
     // Before version 4 a client cannot decline.
     wire.ask(3, &creating(&["old"]));
     assert_eq!(
@@ -191,6 +193,7 @@ fn topics_by_id() {
             "version {version}"
         );
     }
+
     let by_id = |topic_id, name: Option<&str>| MetadataRequest {
         topics: Some(vec![MetadataRequestTopic {
             topic_id,
@@ -198,11 +201,13 @@ fn topics_by_id() {
         }]),
         ..named(&[])
     };
+
     let found = wire.ask(12, &by_id(id, None));
     assert_eq!(
         (topics(&found), found.topics[0].topic_id),
         (vec![("t".to_owned(), ErrorCode::NONE, 1)], id)
     );
+
     let unknown = wire.ask(13, &by_id(Uuid::from_u128(3), None));
     assert_eq!(
         ErrorCode(unknown.topics[0].error_code),
@@ -237,6 +242,7 @@ fn authorized_operations_are_told_when_asked() {
             topic
         );
     }
+
     let asked = |asked| DescribeClusterRequest {
         include_cluster_authorized_operations: asked,
         ..Default::default()
@@ -258,6 +264,7 @@ fn who_is_in_the_cluster() {
         coordinator_keys: vec![text("g")],
         ..Default::default()
     });
+
     let answer = wire.latest(&all());
     assert_eq!(answer.controller_id, 5);
     let nodes: Vec<_> = answer
@@ -275,12 +282,14 @@ fn who_is_in_the_cluster() {
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
     );
+
     let internal: Vec<_> = answer
         .topics
         .iter()
         .map(|topic| (topic.name.as_deref().unwrap(), topic.is_internal))
         .collect();
     assert_eq!(internal, [("__consumer_offsets", true), ("t", false)]);
+
     for partition in &answer.topics[1].partitions {
         assert_eq!((partition.leader_id, partition.leader_epoch), (5, 0));
         assert_eq!(
@@ -306,6 +315,7 @@ fn page(wire: &mut Wire, topics: &[&str], limit: i32, cursor: Option<(&str, i32)
             partition_index,
         }),
     };
+
     let answer = wire.latest(&request);
     let topic =
         |topic: protocol::describe_topic_partitions::response::DescribeTopicPartitionsResponseTopic| {
@@ -314,6 +324,7 @@ fn page(wire: &mut Wire, topics: &[&str], limit: i32, cursor: Option<(&str, i32)
                 topic.partitions.iter().map(|part| part.partition_index).collect(),
             )
         };
+
     let next = answer
         .next_cursor
         .map(|cursor| (cursor.topic_name.to_string(), cursor.partition_index));
@@ -332,6 +343,7 @@ fn partitions_page_by_page() {
     for (topic, partitions) in [("b", 3), ("a", 2), ("c", 1)] {
         wire.create(topic, partitions);
     }
+
     let next = |topic: &str, partition| Some((topic.to_owned(), partition));
     let everything = vec![
         entry("a", &[0, 1]),
@@ -379,6 +391,7 @@ fn endpoint_types_of_describe_cluster() {
         };
         let answer = wire.ask(2, &request);
         assert_eq!(ErrorCode(answer.error_code), code, "type {endpoint_type}");
+
         if code == ErrorCode::NONE {
             assert_eq!(
                 (&*answer.cluster_id, answer.controller_id),
@@ -419,6 +432,7 @@ fn several_coordinators_at_once() {
             ("g2", 0, 1, "127.0.0.1", port)
         ]
     );
+
     let one = wire.ask(
         3,
         &FindCoordinatorRequest {
@@ -453,6 +467,7 @@ fn coordinator_key_types() {
             "type {key_type} in version {version}"
         );
     }
+
     let found = find(
         &mut wire,
         6,
@@ -463,6 +478,7 @@ fn coordinator_key_types() {
             "g:id:0",
         ],
     );
+
     let codes: Vec<_> = found
         .iter()
         .map(|found| ErrorCode(found.error_code))

@@ -48,10 +48,12 @@ pub(crate) fn scrape(broker: &TestBroker) -> BTreeMap<String, f64> {
         "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
     )
     .unwrap();
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
+
     let samples = body.lines().filter(|line| !line.starts_with('#'));
     let sample = |line: &str| {
         let (series, value) = line.rsplit_once(' ').unwrap();
@@ -565,6 +567,7 @@ fn who_waits_is_in_purgatory() {
 fn requests_in_one_piece_wait_for_each_other() {
     let broker = broker();
     let mut wire = broker.connect();
+
     // In one write, so that they are read together.
     let frames: Vec<u8> = (0..20)
         .flat_map(|_| wire.prepare(12, &MetadataRequest::default()).1)
@@ -592,6 +595,7 @@ fn totals_outlive_topics() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["a", "b"]);
+
     let all = "kafka_server_brokertopicmetrics_messagesin_total";
     let of_topic = r#"kafka_server_brokertopicmetrics_messagesin_total{topic="t"}"#;
     check(&broker, &[(all, Is(2.0)), (of_topic, Is(2.0))]);
@@ -623,6 +627,7 @@ fn connections_are_counted_by_listener() {
         ),
         ("inter.broker.listener.name", "ONE"),
     ]);
+
     let count = |listener| {
         format!(
             r#"kafka_server_socket_server_metrics_connection_count{{listener="{listener}",networkProcessor="0"}}"#

@@ -51,6 +51,7 @@ impl Node {
             ),
             None => ("broker", format!("PLAINTEXT://{address}")),
         };
+
         let voters: Vec<_> = voters
             .iter()
             .map(|(id, address)| format!("{id}@{address}"))
@@ -69,6 +70,7 @@ impl Node {
             ("offsets.topic.num.partitions", "1"),
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
+
         let settings = settings
             .iter()
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
@@ -83,6 +85,7 @@ impl Node {
                 properties.into_bytes(),
             );
         }
+
         Self {
             disk,
             address,
@@ -114,6 +117,7 @@ impl Node {
             // A test may have broken the disk.
             let _ = broker.shutdown().await;
         };
+
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -195,6 +199,7 @@ impl Node {
             assignments: (0..).zip(partitions).map(assignment).collect(),
             configs: settings.iter().map(setting).collect(),
         };
+
         let request = CreateTopicsRequest {
             topics: vec![topic],
             timeout_ms: 30_000,
@@ -267,6 +272,7 @@ pub(crate) fn cluster(
             Node::new(1, &voters, &[settings, &[ENDLESS_SESSION]].concat()),
         );
     }
+
     nodes.values_mut().for_each(Node::start);
     for (id, node) in &nodes {
         node.wait_until_ready();

@@ -199,6 +199,7 @@ fn errors_belong_to_a_partition() {
         .map(|part| part.error_code)
         .collect();
     assert_eq!(codes, [0, 3]);
+
     for (epoch, code) in [(0, ErrorCode::NONE), (1, ErrorCode::UNKNOWN_LEADER_EPOCH)] {
         request.topics[0].partitions.truncate(1);
         request.topics[0].partitions[0].current_leader_epoch = epoch;
@@ -235,6 +236,7 @@ fn where_a_leader_epoch_ended() {
     // A restart is an election or two.
     broker.restart();
     broker.connect().append("t", 0, &["y"]);
+
     let second = current_epoch(&mut broker.connect());
     broker.restart();
     let mut wire = broker.connect();
@@ -262,6 +264,7 @@ fn where_a_leader_epoch_ended() {
             );
         }
     }
+
     for (partition, current, code) in [
         (0, third, ErrorCode::NONE),
         (0, third - 1, ErrorCode::FENCED_LEADER_EPOCH),

@@ -38,6 +38,7 @@ fn unpack(archive: &Path, into: &Path) {
     flate2::read::GzDecoder::new(fs::File::open(archive).unwrap())
         .read_to_end(&mut bytes)
         .unwrap();
+
     let field = |bytes: &[u8]| {
         String::from_utf8_lossy(bytes)
             .trim_end_matches(['\0', ' '])
@@ -45,6 +46,7 @@ fn unpack(archive: &Path, into: &Path) {
     };
     let mut rest = &bytes[..];
     let mut long_name = None;
+
     while let Some((header, content)) = rest
         .split_at_checked(BLOCK)
         .filter(|(header, _)| header[0] != 0)
@@ -84,6 +86,7 @@ fn partition(wire: &mut Wire, topic: &str, index: i32) -> Value {
             count += 1;
         }
     }
+
     let mut sha256 = String::new();
     digest
         .finish()
@@ -152,6 +155,7 @@ fn check(archive: &str, folder: &str) {
         .map(|name| name.to_string())
         .collect();
     names.sort();
+
     let expected_topics = expected["topics"].as_object().unwrap();
     let mut expected_names: Vec<_> = expected_topics
         .keys()
@@ -160,6 +164,7 @@ fn check(archive: &str, folder: &str) {
         .collect();
     expected_names.sort();
     assert_eq!(names, expected_names, "{folder}");
+
     for (name, topic) in expected_topics {
         assert_eq!(settings(&mut wire, name), topic["set"], "{folder}: {name}");
         for (index, expected) in (0..).zip(topic["partitions"].as_array().unwrap()) {
@@ -170,6 +175,7 @@ fn check(archive: &str, folder: &str) {
             );
         }
     }
+
     for (group, topics) in expected["groups"].as_object().unwrap() {
         wire.find_coordinator(group);
         for (topic, partitions) in topics.as_object().unwrap() {

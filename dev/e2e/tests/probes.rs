@@ -67,6 +67,7 @@ fn probes_respond_while_a_start_waits_for_the_disk() {
     node.create("t", &[&[1][..]; 20], &[]);
     node.wait_until_writable("t");
     node.stop();
+
     let disk = node.disk.clone();
     let hold_next_operation = || {
         let (arrive, arrived) = mpsc::channel();
@@ -77,6 +78,7 @@ fn probes_respond_while_a_start_waits_for_the_disk() {
         });
         (arrived, release)
     };
+
     let mut held = hold_next_operation();
     node.start();
     let mut reasons = String::new();
@@ -88,6 +90,7 @@ fn probes_respond_while_a_start_waits_for_the_disk() {
         reasons += &body;
         held = hold_next_operation();
     }
+
     drop(held);
     assert!(
         reasons.contains("opening its log directories")

@@ -59,6 +59,7 @@ fn acks_are_checked() {
             &ask(&mut wire, 9, &request),
             ErrorCode::INVALID_REQUIRED_ACKS,
         );
+
         // What is not there comes first.
         for (topic, partition) in [("none", 0), ("t", 1)] {
             let request = ProduceRequest {
@@ -146,6 +147,7 @@ fn any_number_of_requests_may_arrive_together() {
             bytes.extend(frame);
             sent.push(id);
         }
+
         wire.send_bytes(&bytes);
         let answered: Vec<_> = sent
             .iter()
@@ -181,6 +183,7 @@ fn requests_that_arrive_together_are_answered_apart() {
         produce_request("t", 0, tampered_body(&batch(&["x"]))),
         produce_request("t", 0, numbered(3, &["d"])),
     ];
+
     let mut bytes = Vec::new();
     let mut sent = Vec::new();
     for request in &requests {
@@ -190,6 +193,7 @@ fn requests_that_arrive_together_are_answered_apart() {
             sent.push(id);
         }
     }
+
     wire.send_bytes(&bytes);
     let (ids, answers): (Vec<_>, Vec<_>) = sent
         .iter()
@@ -213,6 +217,7 @@ fn requests_that_arrive_together_are_answered_apart() {
             ok(3),
         ]
     );
+
     let values = |found: Vec<(i64, String)>| {
         found
             .into_iter()
@@ -341,6 +346,7 @@ fn counts_and_deltas_must_agree() {
             },
         )
     };
+
     let gap = {
         let mut builder = plain();
         for (offset, record) in [record(0), record(2)] {
@@ -348,6 +354,7 @@ fn counts_and_deltas_must_agree() {
         }
         builder.build()
     };
+
     for (what, records) in [
         (
             "count too high",
@@ -399,6 +406,7 @@ fn counts_and_deltas_must_agree() {
             answer.error_message
         );
     }
+
     assert_eq!(wire.read("t", 0, 0), []);
     // Where only the records' own offsets are wrong, they get new ones.
     let counted = tampered(&gap, |header| {
@@ -424,6 +432,7 @@ fn the_greatest_timestamp_is_that_of_the_records() {
             ..NewRecord::default()
         });
         let good = batch_of(BatchBuilder::new(codec), &times);
+
         for claimed in [-1, 1, 8999, now_ms() * 1000] {
             let answer = wire.produce(
                 name,
@@ -434,6 +443,7 @@ fn the_greatest_timestamp_is_that_of_the_records() {
             let header = header_of(wire.fetch(name, 0, answer.base_offset));
             assert_eq!(header.max_timestamp, 9000, "{name}, {claimed}");
         }
+
         assert_eq!(wire.list_offset(name, 0, 6000).offset, 1, "{name}");
         assert_eq!(wire.list_offset(name, 0, -3).offset, 1, "{name}");
         assert_eq!(wire.list_offset(name, 0, 9001).offset, -1, "{name}");
@@ -504,12 +514,14 @@ fn long_batches_keep_their_place() {
     let long = "x".repeat(30 << 20);
     let long = filled(BatchBuilder::new(Compression::Zstd), &[&long]);
     let mut requests = Vec::new();
+
     for i in 0..5 {
         let small = filled(BatchBuilder::new(Compression::Lz4), &[&i.to_string()]);
         requests.push(produce_request("t", 0, small.clone()));
         requests.push(produce_request("t", 1, small));
         requests.push(produce_request("t", 0, long.clone()));
     }
+
     let mut bytes = Vec::new();
     let mut sent = Vec::new();
     for request in &requests {
@@ -517,6 +529,7 @@ fn long_batches_keep_their_place() {
         bytes.extend(frame);
         sent.push(id);
     }
+
     wire.send_bytes(&bytes);
     let answers: Vec<_> = sent
         .iter()
@@ -532,6 +545,7 @@ fn long_batches_keep_their_place() {
             part.base_offset
         })
         .collect();
+
     let expected: Vec<_> = (0..5).flat_map(|i| [i * 2, i, i * 2 + 1]).collect();
     assert_eq!(answers, expected);
 }
@@ -605,6 +619,7 @@ fn max_message_bytes_bounds_what_is_stored() {
             ("compression.type", "uncompressed"),
         ],
     );
+
     for (size, code) in [
         (900_000, ErrorCode::NONE),
         (2_000_000, ErrorCode::MESSAGE_TOO_LARGE),
@@ -631,6 +646,7 @@ fn segment_bytes_bounds_a_batch() {
             ("max.message.bytes", "10000000"),
         ],
     );
+
     let large = batch(&["x".repeat(1 << 20).as_str()]);
     check(
         &wire.produce("t", 0, large),
@@ -691,6 +707,7 @@ fn another_codec_compresses_anew() {
                 codec == wanted,
                 "{sent_as} into {name}"
             );
+
             let read: Vec<_> = values_in(Some(RecordBytes::from(stored)));
             assert!(
                 read.iter().map(|(_, value)| value).eq(&values),
@@ -709,6 +726,7 @@ fn the_compression_level_counts() {
         .map(|i| char::from(b'a' + (i.wrapping_mul(2_654_435_761) >> 27) as u8 % 16))
         .collect();
     let mut sizes = Vec::new();
+
     for level in ["1", "9"] {
         let topic = format!("level-{level}");
         wire.create_with(
@@ -762,6 +780,7 @@ fn log_append_time_is_the_brokers() {
             (before..=after).contains(&answer.log_append_time_ms),
             "{answer:?}"
         );
+
         let part = wire.fetch(&topic, 0, 0);
         assert_eq!(values_in(part.records.clone()).len(), 1, "the CRC is right");
         let header = header_of(part);
@@ -790,6 +809,7 @@ fn create_time_is_the_producers() {
     let answer = wire.produce("t", 0, batch_of(plain(), &old));
     assert_eq!((answer.error_code, answer.log_append_time_ms), (0, -1));
     assert_eq!(header_of(wire.fetch("t", 0, 0)).max_timestamp, 1000);
+
     let forwarded = filled(plain().log_append_time(2000), &["x"]);
     check(&wire.produce("t", 0, forwarded.clone()), ErrorCode::NONE);
     let stored = header_of(wire.fetch("t", 0, 1));
@@ -827,6 +847,7 @@ fn timestamps_out_of_bounds_are_refused() {
             ("message.timestamp.before.max.ms", "1"),
         ],
     );
+
     let now = now_ms();
     for (topic, timestamp, refused) in [
         ("default", now + 2 * HOUR, true),
@@ -878,12 +899,14 @@ fn a_compacted_topic_wants_keys() {
         );
         let answer = wire.produce(&topic, 0, mixed.clone());
         check(&answer, ErrorCode::INVALID_RECORD);
+
         let named: Vec<_> = answer
             .record_errors
             .iter()
             .map(|error| (error.batch_index, error.batch_index_error_message.is_some()))
             .collect();
         assert_eq!(named, [(0, true), (2, true)]);
+
         // Before version 8 there is no room for them.
         let answer = ask(&mut wire, 7, &produce_request(&topic, 0, mixed));
         assert_eq!((answer.error_code, answer.record_errors.len()), (87, 0));
@@ -986,6 +1009,7 @@ fn the_last_five_batches_are_recognized() {
     for i in 0..6 {
         assert_eq!(producer.send(0, i * 2, 2), ok(i64::from(i) * 2));
     }
+
     for i in (1..6).rev() {
         assert_eq!(
             producer.send(0, i * 2, 2),
@@ -993,6 +1017,7 @@ fn the_last_five_batches_are_recognized() {
             "batch {i} again"
         );
     }
+
     assert_eq!(
         producer.send(0, 0, 2),
         refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
@@ -1014,6 +1039,7 @@ fn sequences_follow_each_other() {
     assert_eq!(producer.send(0, 2, 1), ok(2));
     assert_eq!(producer.send(1, 3, 1), out_of_order, "a new epoch");
     assert_eq!(producer.send(1, 0, 1), ok(3));
+
     let mut wrapping = Producer::new(&mut wire);
     assert_eq!(
         wrapping.send(0, i32::MAX - 1, 2),
@@ -1027,6 +1053,7 @@ fn sequences_follow_each_other() {
         ok(4),
         "and is recognized"
     );
+
     let mut across = Producer::new(&mut wire);
     assert_eq!(across.send(0, i32::MAX, 3), ok(8), "a batch across the end");
     assert_eq!(across.send(0, 2, 1), ok(11));
@@ -1063,6 +1090,7 @@ fn producers_outlive_a_restart() {
     assert_eq!(producer.send(0, 0, 3), ok(0));
     assert_eq!(producer.send(0, 3, 1), ok(3));
     broker.restart();
+
     let mut wire = broker.connect();
     let mut again = Producer {
         wire: &mut wire,
@@ -1086,6 +1114,7 @@ fn producers_can_be_described() {
     let mut producer = Producer::new(&mut wire);
     let id = producer.id;
     producer.send(0, 0, 3);
+
     let request = DescribeProducersRequest {
         topics: vec![TopicRequest {
             name: text("t"),
@@ -1130,6 +1159,7 @@ fn topics_by_id() {
             (code, base_offset)
         );
     }
+
     let unknown = ask(&mut wire, 12, &produce_request("none", 0, batch(&["x"])));
     check(&unknown, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     check(
@@ -1151,6 +1181,7 @@ fn answers_grow_with_the_version() {
             "version {version}"
         );
     }
+
     let corrupt = produce_request("t", 0, tampered_body(&batch(&["x"])));
     for (version, has_message) in [(7, false), (8, true), (12, true)] {
         assert_eq!(
@@ -1171,6 +1202,7 @@ fn internal_topics_are_not_for_everyone() {
         ..Default::default()
     };
     assert_eq!(wire.latest(&find).coordinators[0].error_code, 0);
+
     let record = [NewRecord {
         timestamp: now_ms(),
         key: Some(b"k"),
@@ -1182,6 +1214,7 @@ fn internal_topics_are_not_for_everyone() {
         &wire.produce("__consumer_offsets", 0, sent.clone()),
         ErrorCode::INVALID_TOPIC_EXCEPTION,
     );
+
     let mut admin = broker.connect().as_client("__admin_client");
     check(
         &admin.produce("__consumer_offsets", 0, sent),
@@ -1204,6 +1237,7 @@ fn one_bad_partition_does_not_fail_the_rest() {
         let more = produce_request("t", partition, records);
         request.topic_data.extend(more.topic_data);
     }
+
     let answer = wire.ask(9, &request);
     let codes: Vec<i16> = answer
         .responses
@@ -1221,10 +1255,12 @@ fn the_leader_is_named_where_it_is_not_here() {
     let mut broker = TestBroker::start();
     broker.connect().create("t", 1);
     broker.stop();
+
     // A log that cannot be opened: a file lies where its folder should.
     std::fs::remove_dir_all(broker.data().join("t-0")).unwrap();
     std::fs::write(broker.data().join("t-0"), "").unwrap();
     broker.restart();
+
     let mut wire = broker.connect();
     let request = produce_request("t", 0, batch(&["x"]));
     for (version, named) in [(9, false), (10, true), (12, true)] {
@@ -1240,6 +1276,7 @@ fn the_leader_is_named_where_it_is_not_here() {
             vec![]
         };
         assert_eq!(endpoints, expected, "version {version}");
+
         let part = &answer.responses[0].partition_responses[0];
         check(part, ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(

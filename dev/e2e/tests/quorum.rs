@@ -137,6 +137,7 @@ fn controllers_that_swapped_addresses_find_each_other() {
             (name.connections.load(Relaxed) > 5).then_some(())
         });
     }
+
     for (name, port) in names.iter().zip(&ports) {
         name.target.store(*port, Relaxed);
     }
@@ -177,6 +178,7 @@ fn a_leader_without_a_majority_steps_down() {
     eventually("no controller leads", || {
         (quorum(&mut wire).leader_id == -1).then_some(())
     });
+
     let others = quorum(&mut wire)
         .current_voters
         .into_iter()
@@ -185,6 +187,7 @@ fn a_leader_without_a_majority_steps_down() {
         others.map(|voter| voter.log_end_offset).collect::<Vec<_>>(),
         [-1, -1]
     );
+
     let topic = CreatableTopic {
         name: text("t"),
         num_partitions: 1,
@@ -365,6 +368,7 @@ fn a_broker_joins_the_only_controller() {
         if roles != "controller" {
             settings = vec![listeners(port), voters.clone()];
         }
+
         let features = [
             ("metadata.version", 33),
             ("share.version", 2),
@@ -378,6 +382,7 @@ fn a_broker_joins_the_only_controller() {
             .into()
         });
         bootstrap::write_records(&folder.path().join("data"), &features).unwrap();
+
         let mut nodes = start_all(vec![(id, folder, settings)]);
         let settings = vec![("process.roles", "broker".to_owned()), voters];
         let broker = start_all(vec![(2, Arc::new(TempDir::new().unwrap()), settings)])
@@ -385,6 +390,7 @@ fn a_broker_joins_the_only_controller() {
             .unwrap();
         nodes.get_mut(&1).unwrap().restart();
         create_alone(&broker, "t");
+
         let mut wire = broker.connect();
         assert_eq!(feature(&mut wire, "metadata.version"), (33, 33));
         assert_eq!(feature(&mut wire, "transaction.version"), (2, 2));
@@ -463,6 +469,7 @@ fn a_static_quorum_is_upgraded_and_changes_its_voters() {
                     voter_directory_id,
                 });
             }
+
             quorum(&mut wire)
                 .current_voters
                 .iter()

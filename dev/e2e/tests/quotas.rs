@@ -61,6 +61,7 @@ pub(crate) fn set(
             .error_code,
         0
     );
+
     // Metadata is applied in order, and a new topic is reported when it has been applied.
     wire.create(&uuid::Uuid::new_v4().to_string(), 1);
 }
@@ -163,6 +164,7 @@ fn a_consumer_gets_what_is_left_of_its_quota_and_then_nothing() {
         "consumer_byte_rate",
         Some(10.0),
     );
+
     let fetch = |offset| {
         let mut response = broker
             .connect()
@@ -192,6 +194,7 @@ fn request_time_is_limited_for_every_api() {
         "request_percentage",
         Some(1e-12),
     );
+
     let mut busy = broker.connect().as_client("busy");
     let mut other = broker.connect();
     let throttle_ms = eventually("it is throttled", || {
@@ -284,6 +287,7 @@ fn connections_above_the_rate_of_an_address_are_closed() {
         "connection_creation_rate",
         Some(1.0),
     );
+
     let mut wires: Vec<_> = (0..60).map(|_| broker.connect()).collect();
     let mut is_served = wires
         .iter_mut()

@@ -218,6 +218,7 @@ fn a_follower_leaves_a_connection_on_which_another_node_responds() {
     let of_another_cluster = testkit::TestBroker::with(&[("node.id", "2")]);
     let address = |id: usize| cluster.nodes[id - 1].as_ref().unwrap().address();
     let (sender, targets) = mpsc::channel();
+
     // The controller takes one of them, to watch the broker.
     [
         address(3),
@@ -247,6 +248,7 @@ fn a_new_partition_does_not_wait_for_the_end_of_a_fetch() {
     let cluster = Cluster::with(2, move |_| {
         keys.map(|key| (key, "600000".to_owned())).into()
     });
+
     for topic in ["a", "b", "c"] {
         cluster.create(topic, &[1, 2], &[]);
         let request = ProduceRequest {
@@ -294,6 +296,7 @@ fn batches_behind_one_that_came_before_the_election_get_the_same_error() {
     eventually("broker 2 knows the topic", || {
         (wire.fetch("t", 0, 0).error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER.0).then_some(())
     });
+
     let firsts = [(1, 1), (2, 0)];
     for (producer, first) in firsts {
         assert_eq!(
@@ -301,6 +304,7 @@ fn batches_behind_one_that_came_before_the_election_get_the_same_error() {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         );
     }
+
     assert_eq!(reassign(&cluster, 1, Some(&[2])), 0);
     wait_for_leader(&cluster, 2);
     eventually("broker 2 leads", || {
@@ -317,6 +321,7 @@ fn batches_behind_one_that_came_before_the_election_get_the_same_error() {
             assert_eq!(send(&mut wire, producer, sequence), ErrorCode::NONE);
         }
     }
+
     // The batches in this gap may have gone to the former leader. They have not, if it is still there at the next attempt.
     for expected in [
         ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -324,6 +329,7 @@ fn batches_behind_one_that_came_before_the_election_get_the_same_error() {
     ] {
         assert_eq!(send(&mut wire, 1, 9), expected);
     }
+
     let values: Vec<_> = wire
         .read("t", 0, 0)
         .into_iter()

@@ -20,6 +20,7 @@ fn an_orderly_stop_leaves_its_mark() {
     assert!(!broker.data().join(CLEAN).exists());
     broker.stop();
     assert!(broker.data().join(CLEAN).exists());
+
     let read = |name: &str| fs::read_to_string(broker.data().join(name)).unwrap();
     for checkpoint in [
         "recovery-point-offset-checkpoint",
@@ -31,6 +32,7 @@ fn an_orderly_stop_leaves_its_mark() {
             read(checkpoint)
         );
     }
+
     assert!(
         read("t-0/leader-epoch-checkpoint")
             .lines()
@@ -53,6 +55,7 @@ fn everything_is_there_after_a_restart() {
         assert_eq!(wire.append("t", round, &["c"]), 2);
         broker.restart();
         assert_eq!(broker.cluster_id(), cluster_id);
+
         let mut wire = broker.connect();
         let topics = wire
             .latest(&MetadataRequest {
@@ -64,6 +67,7 @@ fn everything_is_there_after_a_restart() {
             (topics.len(), topics[0].topic_id, topics[0].partitions.len()),
             (1, id, 3)
         );
+
         for partition in 0..=round {
             let values: Vec<_> = wire
                 .read("t", partition, 0)
@@ -83,6 +87,7 @@ fn a_deleted_topic_stays_deleted() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["x"]);
+
     let request = protocol::DeleteTopicsRequest {
         topic_names: vec![text("t")],
         timeout_ms: 30_000,
@@ -90,6 +95,7 @@ fn a_deleted_topic_stays_deleted() {
     };
     assert_eq!(wire.ask(5, &request).responses[0].error_code, 0);
     broker.restart();
+
     let topics = broker
         .connect()
         .latest(&MetadataRequest {
@@ -109,6 +115,7 @@ fn a_topic_with_a_broken_log_can_be_deleted() {
     wire.create("t", 1);
     wire.append("t", 0, &["x"]);
     broker.stop();
+
     // Longer than positions can say, and it takes no room.
     let log = fs::File::options()
         .write(true)
@@ -116,6 +123,7 @@ fn a_topic_with_a_broken_log_can_be_deleted() {
         .unwrap();
     log.set_len(3 << 30).unwrap();
     broker.restart();
+
     let mut wire = broker.connect();
     assert_ne!(wire.fetch("t", 0, 0).error_code, 0);
     let request = protocol::DeleteTopicsRequest {
@@ -147,6 +155,7 @@ fn the_coordinator_is_found_again() {
             })
             .topics
     };
+
     let before = topics(&broker)[0].topic_id;
     broker.restart();
     let after = topics(&broker);
@@ -186,11 +195,13 @@ fn a_folder_of_another_cluster_is_refused() {
         "{refused}"
     );
     assert_eq!(fs::read_to_string(&path).unwrap(), before);
+
     // A second folder that belongs to somebody else.
     let mut other = TestBroker::start();
     let ours = before;
     let theirs = other.cluster_id().to_owned();
     other.stop();
+
     let both = format!("{},{}", broker.data().display(), other.data().display());
     let refused = TestBroker::in_folder(
         Arc::new(tempfile::tempdir().unwrap()),
@@ -354,6 +365,7 @@ fn empty_folders_can_be_refused() {
         "{refused}"
     );
     assert!(!folder.path().join("data").exists());
+
     let meta = "version=1\nnode.id=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\ndirectory.id=\n";
     format_again(&folder.path().join("data"), meta);
     let mut broker = TestBroker::in_folder(folder, &settings).unwrap();
@@ -379,6 +391,7 @@ fn the_metadata_outlives_the_other_folders() {
         let mut broker = TestBroker::in_folder(folder.clone(), &settings).unwrap();
         let mut wire = broker.connect();
         wire.create("t", 1);
+
         let partitions = vec![PartitionData { partition_index: 0 }];
         let topics = vec![TopicData {
             topic_name: text("__cluster_metadata"),
@@ -397,10 +410,12 @@ fn the_metadata_outlives_the_other_folders() {
             "{voter}: {meta}"
         );
         broker.stop();
+
         let meta = fs::read_to_string(folder.path().join("a/meta.properties")).unwrap();
         fs::remove_dir_all(folder.path().join("a")).unwrap();
         format_again(&folder.path().join("a"), &meta);
         broker.restart();
+
         let topics = broker
             .connect()
             .latest(&MetadataRequest {

@@ -75,6 +75,7 @@ fn followers_and_leaders_are_repaired_without_a_consumer() {
             .collect()
     });
     cluster.create("t", &[1, 2], &[]);
+
     let mut wire = cluster.connect(1);
     (0..5).for_each(|offset| assert_eq!(wire.append("t", 0, &["record"]), offset));
     let whole = fs::read(segment(cluster.nodes[0].as_ref().unwrap())).unwrap();

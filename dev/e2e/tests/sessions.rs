@@ -145,10 +145,12 @@ fn partitions_come_and_go() {
     );
     wire.append("t", 2, &["x"]);
     wire.append("t", 0, &["x"]);
+
     let left = wire.ask(12, &forget(in_session(id, 2, &[]), "t", 0));
     assert_eq!(news(left), [(2, 1)]);
     let empty = wire.ask(12, &forget(in_session(id, 3, &[]), "t", 2));
     assert_eq!((empty.session_id, news(empty)), (0, vec![]));
+
     let gone = wire.ask(12, &in_session(id, 4, &[]));
     assert_eq!(
         ErrorCode(gone.error_code),
@@ -163,6 +165,7 @@ fn partitions_take_turns() {
     for partition in 0..3 {
         wire.append("t", partition, &["x"]);
     }
+
     let one_at_a_time = |session_id, session_epoch, topics: Vec<FetchTopic>| FetchRequest {
         session_id,
         session_epoch,
@@ -170,10 +173,12 @@ fn partitions_take_turns() {
         topics,
         ..fetch_request(&[])
     };
+
     let all = fetch_request(&[("t", 0, 0), ("t", 1, 0), ("t", 2, 0)]).topics;
     let opened = wire.ask(12, &one_at_a_time(0, 0, all));
     let id = opened.session_id;
     assert_eq!(news(opened), [(0, 1), (1, 0), (2, 0)]);
+
     let with_records = |response| {
         news(response)
             .into_iter()
@@ -206,6 +211,7 @@ fn errors_are_news() {
         ..Default::default()
     };
     assert_eq!(wire.ask(5, &delete).responses[0].error_code, 0);
+
     let told = wire.ask(12, &in_session(id, 1, &[]));
     let codes: Vec<_> = told
         .responses

@@ -102,11 +102,13 @@ fn the_listener_between_brokers_goes_first() {
     let mut silent = Wire::to(broker.address_of("CLIENTS"));
     silent.expect_open();
     let mut busy = Wire::to(broker.address_of("CLIENTS"));
+
     // Until the clock has moved on.
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_millis(5) {
         busy.expect_open();
     }
+
     let mut waiting = ask_on(&broker, "CLIENTS");
     assert!(
         !is_answered_soon(&mut waiting),
@@ -150,6 +152,7 @@ fn requests_have_a_bound_in_memory() {
     ]);
     let mut hog = broker.connect();
     hog.expect_open();
+
     let announced = frame(&[0; 1000]);
     hog.send_bytes(&announced[..100]);
     let mut waiting = broker.connect();
@@ -180,6 +183,7 @@ fn limits_change_while_the_broker_runs() {
             next.receive::<ApiVersionsRequest>(0);
         }
     }
+
     set_well(&mut wire, CLUSTER, "max.connections.per.ip", Some("1"));
     broker.connect().expect_closed();
     set_well(
@@ -291,6 +295,7 @@ fn producers_expire_sooner_when_told() {
             .error_code,
         0
     );
+
     let known = |wire: &mut Wire| {
         let topics = vec![TopicRequest {
             name: text("t"),
@@ -327,6 +332,7 @@ fn the_state_of_groups_is_compressed_and_loaded() {
         let committed = wire.ask(9, &commit_request("g", "t", 0, offset));
         assert_eq!(committed.topics[0].partitions[0].error_code, 0);
     }
+
     let records = wire
         .fetch("__consumer_offsets", 0, 0)
         .records
@@ -334,6 +340,7 @@ fn the_state_of_groups_is_compressed_and_loaded() {
     let header = BatchHeader::read(&records.into_bytes()).expect("a batch");
     assert_eq!(header.attributes.compression(), Ok(Compression::Zstd));
     broker.restart();
+
     let mut wire = broker.connect();
     wire.find_coordinator("g");
     let group = protocol::offset_fetch::request::OffsetFetchRequestGroup {
@@ -348,6 +355,7 @@ fn the_state_of_groups_is_compressed_and_loaded() {
             ..Default::default()
         },
     );
+
     let topic = fetched.groups.remove(0).topics.remove(0);
     assert_eq!(topic.partitions[0].committed_offset, 3);
 }

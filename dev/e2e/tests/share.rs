@@ -100,6 +100,7 @@ fn heartbeat(wire: &mut Wire, member: &str, member_epoch: i32) -> ShareGroupHear
         coordinator_keys: vec![text("g")],
         ..Default::default()
     });
+
     let response = settled(|| {
         let response = wire.latest(&request);
         (response.error_code, response)
@@ -216,6 +217,7 @@ impl Consumer {
             .next()
             .unwrap_or_default();
         self.values = values_in(Some(partition.records));
+
         let acquired = partition
             .acquired_records
             .iter()

@@ -49,6 +49,7 @@ fn check(wire: &mut Wire, what: &str, ask: impl Fn(&mut Wire, usize)) {
         ask(wire, count);
         begun.elapsed()
     };
+
     // The first request of a kind pays for what is set up once.
     time(1);
     let mut seen = Vec::new();
@@ -141,6 +142,7 @@ fn no_request_takes_quadratic_time() {
                     ..Default::default()
                 }
             });
+
             let resource = incremental_alter_configs::request::AlterConfigsResource {
                 resource_type: GROUP,
                 resource_name: Text::from("g"),

@@ -73,6 +73,7 @@ impl Member {
         assert_eq!(response.error_code, 0, "{:?}", response.error_message);
         let request = &mut self.0;
         (request.member_epoch, request.topology) = (response.member_epoch, None);
+
         let take = |owned: &mut Option<Vec<TaskIds>>, given: &Option<Vec<response::TaskIds>>| {
             let copy = |ids: &response::TaskIds| TaskIds {
                 subtopology_id: ids.subtopology_id.clone(),
@@ -102,6 +103,7 @@ impl Member {
             (&self.0.warmup_tasks, "w"),
         ];
         let mut tasks = Vec::new();
+
         for (list, suffix) in lists {
             for ids in list.iter().flatten() {
                 tasks.extend(
@@ -230,6 +232,7 @@ fn a_task_moves_after_its_warm_up() {
     let mut a = Member::new("a", vec![counting()]);
     let mut b = Member::new("b", vec![counting()]);
     expect_tasks(wire, &mut [(&mut a, "0_0 0_1")]);
+
     let sum = |offset| {
         Some(vec![TaskOffset {
             subtopology_id: text("0"),

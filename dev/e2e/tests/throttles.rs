@@ -88,6 +88,7 @@ fn only_the_named_replicas_are_throttled() {
         ("follower.replication.throttled.replicas", "0:2"),
     ];
     cluster.create("t", &[1], &lists);
+
     let mut wire = cluster.connect(1);
     (0..5).for_each(|_| _ = wire.append("t", 0, &["value"]));
     set(
@@ -103,6 +104,7 @@ fn only_the_named_replicas_are_throttled() {
         ("follower.replication.throttled.rate", "1"),
     );
     assert_eq!(reassign(&cluster, 1, Some(&[1, 2])), 0);
+
     let path = cluster.nodes[1].as_ref().unwrap().data().join("t-0");
     eventually("the move begins", || path.exists().then_some(()));
     set(&mut wire, TOPIC, "t", (lists[0].0, "0:2,1:1"));

@@ -84,11 +84,13 @@ fn consumers_get_what_is_committed_and_nothing_behind_an_open_transaction() {
             producer.write(wire, "u", value);
             producer.finish(wire, end);
         }
+
         assert_eq!(
             producer.epoch - first_epoch,
             if versions == V2 { 3 } else { 0 }
         );
         producer.write(wire, "t", "d");
+
         let plain_at = wire.append("t", 0, &["plain"]);
         assert_eq!(committed(wire, "t"), ["a", "c"]);
         assert_eq!(last_stable_offset(wire, "t"), plain_at - 1);
@@ -130,6 +132,7 @@ fn a_new_producer_aborts_and_fences_the_old_one() {
         };
         let mut zombie = Producer::start(wire, "p", versions);
         zombie.write(wire, "t", "lost");
+
         let mut successor = Producer::start(wire, "p", versions);
         successor.write(wire, "t", "kept");
         for topic in ["t", "u"] {
@@ -139,6 +142,7 @@ fn a_new_producer_aborts_and_fences_the_old_one() {
                 "{topic}"
             );
         }
+
         assert_eq!(
             [
                 zombie.add(wire, "u"),
@@ -147,6 +151,7 @@ fn a_new_producer_aborts_and_fences_the_old_one() {
             ],
             [fenced; 3]
         );
+
         if versions != OLDEST {
             assert_eq!(zombie.init(wire), fenced);
         }
@@ -163,6 +168,7 @@ fn delayed_requests_do_not_reach_the_next_transaction() {
     let wire = &mut wire;
     let mut producer = Producer::start(wire, "p", V2);
     producer.write(wire, "t", "a");
+
     let mut delayed = producer.clone();
     producer.finish(wire, COMMIT);
     let mut repeated = delayed.clone();

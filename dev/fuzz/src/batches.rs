@@ -58,6 +58,7 @@ fn inspect(batch: &RecordBatch) {
         batch.header().verify_crc(batch.body_slice()).is_ok()
     );
     assert!(batch.base_offset <= batch.last_offset() && batch.last_offset() < batch.next_offset());
+
     let _ = (
         batch.last_sequence(),
         batch.delete_horizon(),
@@ -66,6 +67,7 @@ fn inspect(batch: &RecordBatch) {
     let Ok(records) = batch.records(LIMIT) else {
         return;
     };
+
     let plain = batch.compression().expect("its records were read") == Compression::None;
     assert!(plain || records.body().len() <= LIMIT);
     assert_eq!(batch.uncompressed_records().is_some(), plain);
@@ -79,6 +81,7 @@ fn inspect(batch: &RecordBatch) {
             record.headers.map(|header| header.key_text().len()).max(),
         );
     }
+
     assert!(count <= batch.record_count);
     if records.iter().all(|record| record.is_ok()) {
         assert_eq!(count, batch.record_count);
@@ -102,6 +105,7 @@ fn rewrite(batch: &RecordBatch, records: &Records) {
             all
         );
     }
+
     let mut builder = BatchBuilder::replacing(batch.header());
     let ascending = all.iter().is_sorted_by(|a, b| a.offset < b.offset);
     let kept = all
@@ -110,12 +114,14 @@ fn rewrite(batch: &RecordBatch, records: &Records) {
         .filter(Result::is_ok)
         .count();
     assert_eq!(kept == all.len(), ascending, "only order can be in the way");
+
     let again = RecordBatch::parse(builder.build()).expect("what is built is a batch");
     again.verify_crc().expect("a CRC");
     assert_eq!(
         (again.base_offset, again.last_offset()),
         (batch.base_offset, batch.last_offset())
     );
+
     if ascending {
         // A record's attributes mean nothing and are written as zero.
         let all: Vec<_> = all
@@ -174,6 +180,7 @@ pub fn produce(data: &[u8]) {
         depth: Depth::Header,
         ..Rules::default()
     };
+
     let batch = if choices.flag() {
         around(&mut choices)
     } else {
@@ -182,20 +189,24 @@ pub fn produce(data: &[u8]) {
         };
         batch
     };
+
     let batch = with_valid_crc(&batch);
     let judge = |depth| validate::for_produce(&batch, &Rules { depth, ..rules }, NOW);
     let Ok(accepted) = judge(Depth::All) else {
         return;
     };
+
     // The claims of a header can be worse than its records.
     if accepted.header.max_timestamp == batch.max_timestamp {
         judge(Depth::Uncompressed).expect("a part of what was checked");
         judge(Depth::Header).expect("a part of what was checked");
     }
+
     accepted
         .header
         .verify_crc(&accepted.body)
         .expect("what is stored has its CRC");
+
     let records = Records::open(&accepted.header, accepted.body, LIMIT.max(data.len()))
         .expect("they inflate");
     let records = collect(&records);
@@ -204,11 +215,13 @@ pub fn produce(data: &[u8]) {
         batch.next_offset() - batch.base_offset
     );
     assert!(!rules.compacted || records.iter().all(|record| record.key.is_some()));
+
     // Times before 1970 are legal and count as none here, as in Kafka.
     let latest = records
         .iter()
         .map(|record| record.timestamp)
         .fold(NO_TIMESTAMP, i64::max);
+
     // Where a mark of log append time was taken off, the greatest timestamp stays what it was with the mark, as in Kafka.
     assert!(
         latest == accepted.header.max_timestamp
@@ -244,6 +257,7 @@ pub fn builder(data: &[u8]) {
         assert!(builder.uncompressed_size() <= before + BatchBuilder::size_of_record(&record));
         written.push((timestamp, key, value, headers));
     }
+
     let batch = RecordBatch::parse(builder.build()).expect("what is built is a batch");
     batch.verify_crc().expect("a CRC");
     let records = batch.records(usize::MAX).expect("they inflate");
@@ -279,11 +293,13 @@ pub fn record_reader(data: &[u8]) {
         RecordBatch::parse([&header.to_bytes()[..], choices.0].concat().into())
             .expect("a good header")
     };
+
     let reader = RecordReader::new(batch.header(), batch.body_slice(), LIMIT);
     let read: Result<Vec<_>, _> = reader.and_then(Iterator::collect);
     let Ok(held) = batch.records(LIMIT) else {
         return;
     };
+
     let held: Result<Vec<_>, _> = held.iter().collect();
     match (read, held) {
         (Ok(read), Ok(held)) => {

@@ -38,6 +38,7 @@ fn check(compression: Compression, data: &[u8]) {
         Err(Error::Inflate { .. }) => {}
         Err(other) => panic!("not an error of a codec: {other}"),
     }
+
     let mut compressed = Vec::new();
     let mut again = Vec::new();
     Codec::new(compression).compress(data, &mut compressed);

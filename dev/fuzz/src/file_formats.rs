@@ -8,6 +8,7 @@ pub(crate) fn csv_seeds() -> Vec<Vec<u8>> {
         "\u{feff}Sales;;\n\na;b;c\n1,5;é;\"x\\\"y\"\n# note\n4;5;6\n",
         "sep=|\na|b\r1|2\r3¦4\t5\r",
     ];
+
     // Snappy, LZ4 and LZO: the same eight literals, and a copy of the last four.
     let blocks: [&[u8]; 3] = [
         b"\x0c\x1ca,b\n1,2\n\x01\x04",

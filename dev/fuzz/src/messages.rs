@@ -46,16 +46,19 @@ fn check<M: Message>(bytes: Bytes, version: i16) {
     let Ok(message) = M::decode(&mut reader, version) else {
         return;
     };
+
     // A kind has forms that are read and that nobody may write, such as a null in place of a default.
     let Ok(written) = message.to_bytes(version) else {
         return;
     };
+
     assert_eq!(
         message.encoded_len(version),
         Ok(written.len()),
         "{}",
         M::NAME
     );
+
     let again = M::from_bytes(written.clone(), version).expect("what was written is read");
     // Bytes are compared, as a NaN is not equal to itself.
     assert_eq!(
@@ -97,6 +100,7 @@ pub fn header(data: &[u8]) {
     for version in RequestHeader::VERSIONS {
         check::<RequestHeader>(bytes.clone(), version);
     }
+
     let mut reader = Reader::new(bytes);
     let Ok((key, header)) = protocol::read_request_header(&mut reader) else {
         return;
@@ -118,12 +122,14 @@ pub fn frame(data: &[u8]) {
     if protocol::read_record_kind(&mut key).is_ok() {
         let _ = protocol::from_record_key::<OffsetCommitKey>(&mut key);
     }
+
     let Ok(record) = MetadataRecord::from_frame(bytes) else {
         return;
     };
     let Ok(written) = record.to_frame(record.latest_version()) else {
         return;
     };
+
     assert_eq!(
         MetadataRecord::from_frame(written)
             .expect("what was written is read")

@@ -65,6 +65,7 @@ pub fn postgres_connection(data: &[u8]) {
             input.extend([&[*tag], &(body.len() as u32 + 4).to_be_bytes()[..], body].concat());
         }
     }
+
     let check = move || {
         let output = respond(&input, input.len());
         assert_eq!(
@@ -74,6 +75,7 @@ pub fn postgres_connection(data: &[u8]) {
         );
         check_messages(&output);
     };
+
     let thread = std::thread::Builder::new()
         .stack_size(query::STACK_BYTES)
         .spawn(check);
@@ -108,6 +110,7 @@ fn check_messages(output: &[u8]) {
             message.escape_ascii()
         );
         is_copying = tag == b'H' || (is_copying && b"dN".contains(&tag));
+
         if tag == b'E' {
             let followers: &[u8] = if message[5..].starts_with(b"SFATAL") {
                 b""
@@ -120,6 +123,7 @@ fn check_messages(output: &[u8]) {
             );
         }
     }
+
     assert!(
         rest.is_empty() && !is_copying,
         "the output ends in the middle"

@@ -126,12 +126,14 @@ fn read_all(log: &Log, trusted: bool) -> Result<Offset, Error> {
         let fetched = log.read(read)?;
         let mut batches = Batches::new(fetched.chunks.concat().into());
         let mut reached = at;
+
         for batch in batches.by_ref() {
             let batch = batch.expect("a batch that was checked");
             batch.verify_crc().expect("a CRC that was checked");
             assert!(trusted || reached < batch.next_offset());
             reached = reached.max(batch.next_offset());
         }
+
         assert_eq!(batches.partial_tail(), 0, "whole batches");
         if reached == at {
             break;
@@ -219,9 +221,11 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     log.roll(NOW).expect("a third segment");
     append(1, one_record(), AppendOrigin::Client);
     append(3, one_record(), AppendOrigin::Client);
+
     let killed = disk.kill();
     drop(log);
     manager.shutdown(BrokerEpoch(1)).expect("a healthy disk");
+
     // In the third, a whole batch lies within a damaged one, so only a scan that checks CRCs meets it.
     vec![
         archive(&killed),

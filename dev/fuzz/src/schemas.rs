@@ -59,6 +59,7 @@ impl Known {
                 .register("s", &Definition::new(format, *text))
                 .expect("memory takes every schema");
         }
+
         let codec = || Codec::new(registry.clone(), format, false, Options::default());
         let reader = Avro::parse(texts[1], [], Style::default()).ok();
         let parse =
@@ -111,6 +112,7 @@ fn check_schema<'a>(known: &Known, format: Format, data: &'a [u8]) -> Option<&'a
         schema.incompatibilities(other, Policy::Strict);
         other.incompatibilities(&schema, Policy::Lenient);
     }
+
     let _ = schema.from_json(r#"{"a":1,"b":[{"a":null}]}"#, None, &mut Vec::new());
     let _ = schema.to_json(&[0, 2, 0, 0], &mut String::new());
     if schema.validate().is_ok() {
@@ -149,6 +151,7 @@ fn check_record(known: &Known, data: &[u8]) {
     for codec in &known.codecs {
         let _ = codec.decode(&record);
     }
+
     let schema = &known.parsed[index];
     let show = |payload: &[u8]| {
         let mut json = String::new();
@@ -161,6 +164,7 @@ fn check_record(known: &Known, data: &[u8]) {
             .ok()
             .map(|()| bytes)
     };
+
     // A map may have a key twice, which the first round removes.
     if let Some(bytes) = show(payload).ok().and_then(|json| write(&json)) {
         let json = show(&bytes).expect("what was written can be read");

@@ -20,6 +20,7 @@ pub fn batches() -> Vec<Vec<u8>> {
         .flat_map(|file| named(file).map(|(_, batch)| batch))
         .collect();
     batches.push(batches.concat());
+
     // For `produce`, which reads choices first; and records alone, three of them, for `around`.
     let header = batches
         .iter()

@@ -117,11 +117,13 @@ pub fn sql_record(data: &[u8]) {
     .expect("a codec");
     let read = codec.read(Some(record));
     assert!(read.is_ok() || record != good, "{read:?}");
+
     let Ok(Some(row)) = read else { return };
     assert_eq!(row.len(), width);
     let Some(written) = codec.write(Some(&row)).expect("a row that was read") else {
         return;
     };
+
     let again = codec.read(Some(&written)).expect("own bytes");
     // DELIMITED has one form for NULL and for an empty string.
     if format != Format::Delimited {

@@ -116,6 +116,7 @@ impl Options {
             only: None,
             durability: Durability::Os,
         };
+
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             let value = words
@@ -305,14 +306,17 @@ fn one_node(options: &Options) -> Result<()> {
             }
         }
     }
+
     let mut brokers = Vec::new();
     for &kind in &options.kinds {
         brokers.push(start(&tools, kind, options.durability)?.0);
     }
+
     thread::sleep(Duration::from_secs(3));
     for broker in &brokers {
         board.add(IDLE, broker.kind, resident(broker.pid())?);
     }
+
     if options.wants("latency") {
         for run in 0..options.runs {
             for broker in &brokers {
@@ -322,6 +326,7 @@ fn one_node(options: &Options) -> Result<()> {
             }
         }
     }
+
     for load in LOADS
         .iter()
         .filter(|load| options.wants("load") || options.wants(load.batch))
@@ -332,12 +337,14 @@ fn one_node(options: &Options) -> Result<()> {
             }
         }
     }
+
     for broker in &mut brokers {
         board.add(LOADED, broker.kind, resident(broker.pid())?);
         if options.wants("restart") {
             restart(&tools, broker, &mut board)?;
         }
     }
+
     drop(brokers);
     let page = board.page(options);
     println!("\n{page}");
@@ -393,6 +400,7 @@ fn restart(tools: &Tools, broker: &mut Broker, board: &mut Scoreboard) -> Result
     process::capture(&mut perf(tools, broker, &fill), b"", RUN_TIMEOUT)?.ok()?;
     board.add(LOG, broker.kind, disk_usage(&broker.data())? as f64 / GIB);
     broker.kill()?;
+
     let mut first = Duration::ZERO;
     broker.restart_watched(|started, address| {
         first = probe::first_acknowledged(started, address)?;
@@ -474,6 +482,7 @@ fn delete_topics(broker: &Broker, topics: &[String]) -> Result<()> {
         .args(["topic", "delete", "--bootstrap-server", &broker.address])
         .args(topics);
     process::capture(&mut delete, b"", RUN_TIMEOUT)?.ok()?;
+
     let deadline = Instant::now() + RUN_TIMEOUT;
     // It fails where a file goes while it looks.
     while !disk_usage(&broker.data()).is_ok_and(|bytes| bytes <= SMALL) {
@@ -542,6 +551,7 @@ fn latency(tools: &Tools, broker: &Broker, run: u32) -> Result<[f64; 2]> {
         &logs.join(format!("latency-{}-{run}.log", broker.kind.name())),
     )?;
     thread::sleep(Duration::from_secs(1));
+
     let produce = [
         "-P",
         "-t",
@@ -560,11 +570,13 @@ fn latency(tools: &Tools, broker: &Broker, run: u32) -> Result<[f64; 2]> {
     ];
     process::capture(&mut perf(tools, broker, &produce), b"", RUN_TIMEOUT)?.ok()?;
     consumer.wait(Duration::from_secs(30))?;
+
     let mut micros: Vec<u64> = fs::read_to_string(&file)?
         .lines()
         .filter_map(|line| line.parse().ok())
         .collect();
     micros.sort_unstable();
+
     let at = |share: f64| {
         micros
             .get((micros.len() as f64 * share) as usize)

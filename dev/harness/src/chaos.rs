@@ -82,6 +82,7 @@ impl Options {
             from: None,
             table: false,
         };
+
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             let mut value = || {
@@ -117,16 +118,19 @@ pub fn run(arguments: &[String]) -> Result<()> {
         print!("{}", results::table(&fs::read_to_string(results)?, &names)?);
         return Ok(());
     }
+
     if options.rows.is_empty() {
         ROWS.iter()
             .for_each(|row| println!("{:<4} {}", row.name, row.about));
         return Ok(());
     }
+
     let tools = provision::provision(NEEDS)?;
     if let Some(obstacle) = obstacle() {
         println!("skipped: this machine cannot make hosts and disks: {obstacle}");
         return Ok(());
     }
+
     let (mainstem, commit) = match &options.binary {
         // Nobody knows of which commit it is, unless its name says so.
         Some(named) => (
@@ -144,6 +148,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
             (broker::binary(), commit.trim().to_owned())
         }
     };
+
     let programs = prepare(&tools, mainstem)?;
     let started = Instant::now();
     let mut faults = 0;
@@ -153,12 +158,14 @@ pub fn run(arguments: &[String]) -> Result<()> {
             println!("skipped: {row} needs --from with the binary of an earlier release");
             continue;
         }
+
         let programs = Programs {
             released,
             ..programs.clone()
         };
         let mut seed = options.seed.unwrap_or_else(clock_seed);
         let mut left = options.episodes;
+
         while left > 0
             && options
                 .minutes
@@ -172,6 +179,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
             seed += 1;
         }
     }
+
     ensure!(faults == 0, "{faults} faults; see above");
     Ok(())
 }
@@ -315,6 +323,7 @@ fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run
     };
     let shown = said.lines().filter(|line| !line.starts_with(FOUND));
     shown.for_each(|line| println!("    {line}"));
+
     if let Some(problem) = problem {
         println!("    FAILED: {}", problem.trim_end().replace('\n', "\n    "));
         return Ok(Run {
@@ -325,6 +334,7 @@ fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run
             ..Run::default()
         });
     }
+
     let found = said
         .lines()
         .find_map(|line| line.strip_prefix(FOUND))
@@ -363,6 +373,7 @@ pub fn run_round(words: &[String]) -> Result<()> {
     let [row, episodes, seed, mainstem, load, tools, released @ ..] = words else {
         bail!("`cargo xtask chaos` runs this itself")
     };
+
     let programs = Programs {
         mainstem: mainstem.into(),
         released: released.first().map(PathBuf::from),
@@ -373,8 +384,10 @@ pub fn run_round(words: &[String]) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+
     let disks = folder.join("disks");
     fs::create_dir_all(&disks)?;
+
     // In memory, so that syncs of the tests do not slow the machine's disk down, and nothing stays.
     isolation::run(
         "mount",
@@ -387,6 +400,7 @@ pub fn run_round(words: &[String]) -> Result<()> {
             &disks.to_string_lossy(),
         ],
     )?;
+
     let row = match row.as_str() {
         "silence" => return silence::run(&programs, &folder),
         "stalls" => return stalls::run(&programs, &folder),
@@ -421,6 +435,7 @@ fn episodes_of(
 ) -> Result<Run> {
     let mut random = Random::new(seed);
     let chosen = Layout::choose(&mut random, row.min_controllers);
+
     // Earlier releases were tested in this layout only.
     let layout = if programs.released.is_some() {
         Layout::COMBINED
@@ -428,6 +443,7 @@ fn episodes_of(
         chosen
     };
     println!("{layout}");
+
     let setup = Setup {
         layout,
         preload: row.preload,
@@ -437,6 +453,7 @@ fn episodes_of(
     let mut cluster = Cluster::start(programs, setup, folder)?;
     let load = Load::start(&cluster, row.topics)?;
     let mut slowest = Duration::ZERO;
+
     for episode in 1..=episodes {
         sleep(random.millis(500..1500));
         let healed = match run_episode(row, &mut cluster, &mut random) {
@@ -452,6 +469,7 @@ fn episodes_of(
         ))?;
         slowest = slowest.max(healed);
     }
+
     sleep(Duration::from_secs(1));
     let verdict = load.judge(&cluster)?;
     println!(
@@ -463,6 +481,7 @@ fn episodes_of(
         verdict.longest_ms as f64 / 1000.0,
         steps::seconds(slowest)
     );
+
     if verdict.longest_ms > LONG_PAUSE_MS {
         let (partition, since) = verdict.longest;
         let since = cluster::time_of_day(Duration::from_millis(since));
@@ -471,6 +490,7 @@ fn episodes_of(
             folder.display()
         );
     }
+
     if verdict.violations > 0 {
         println!(
             "{}\nlogs and data are in {}",
@@ -479,6 +499,7 @@ fn episodes_of(
         );
         cluster.keep_data()?;
     }
+
     Ok(Run {
         row: row.name.to_owned(),
         episodes,

@@ -85,6 +85,7 @@ pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
         &["--package", "mainstem"],
     )?;
     cargo.args(["--target", target.triple(), "--profile", profile]);
+
     if target == Target::MacOs {
         let stubs = tool("frameworks");
         frameworks::write_stubs(&stubs)?;
@@ -100,10 +101,12 @@ pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
     } else {
         cargo.arg(BUILD_STD);
     }
+
     if matches!(target, Target::Linux | Target::LinuxArm) {
         // A standard library from source has no start files of musl, so Zig must add its own.
         cargo.env("CARGO_ENCODED_RUSTFLAGS", "-Clink-self-contained=no");
     }
+
     steps::run(&mut cargo).with_context(|| format!("cannot build for {}", target.triple()))?;
     let folder = if profile == "dev" { "debug" } else { profile };
     Ok(output()
@@ -180,10 +183,12 @@ fn cargo(subcommand: &str, selection: &[&str]) -> Result<Command> {
         .env("PATH", env::join_paths(path)?)
         .env("PYTHONPATH", tool("zig"))
         .env("CARGO_TARGET_DIR", output());
+
     // These lead to the tool chain that compiled this program.
     for name in ["CARGO", "RUSTC", "RUSTUP_TOOLCHAIN", "LD_LIBRARY_PATH"] {
         cargo.env_remove(name);
     }
+
     // For `-Zbuild-std`. All targets have it, so that they share the compiled macros.
     cargo.env("RUSTC_BOOTSTRAP", "1");
     Ok(cargo)

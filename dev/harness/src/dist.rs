@@ -96,6 +96,7 @@ fn pack_all_targets(output: &Path) -> Result<()> {
             Err(error) => result = Err(error),
         }
     }
+
     if !has_host {
         println!(
             "dist: the binary for this machine is not static, so it needs a C library as new as this one"
@@ -170,6 +171,7 @@ impl Format {
             }
             Self::Image => ("the image", IMAGE_PACKAGES),
         };
+
         let missing = packages
             .iter()
             .filter(|(file, _)| !Path::new(file).exists());
@@ -237,6 +239,7 @@ impl<'a> Contents<'a> {
                 TEXT,
             )?;
         }
+
         self.write_licences(&folder.join("share/doc/mainstem"))?;
         if self.platform.system() == System::Linux {
             let unit = packaging("mainstem.service")?
@@ -252,6 +255,7 @@ impl<'a> Contents<'a> {
                 TEXT,
             )?;
         }
+
         // The binary itself prints them.
         if self.platform.runs_here() {
             for (shell, path) in COMPLETIONS {

@@ -94,6 +94,7 @@ impl Options {
             list: false,
             provision: false,
         };
+
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             match (word.as_str(), word.starts_with('-')) {
@@ -188,12 +189,14 @@ pub fn run(arguments: &[String]) -> Result<()> {
             suite.about,
             options.kind.name()
         );
+
         let started = Instant::now();
         let mut session = Session::new(&tools, suite.name, options.kind, options.only.as_deref());
         session.against_kafka = options.against_kafka;
         if let Err(error) = (suite.run)(&mut session) {
             session.fail("suite", &error);
         }
+
         SuiteResult {
             session,
             elapsed: started.elapsed(),
@@ -263,6 +266,7 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
             second_tries,
             ..
         } = session;
+
         let failed = session.failed.len();
         let minutes = elapsed.as_secs_f64() / 60.0;
         let note = if minutes > f64::from(*allowed_minutes) {
@@ -274,6 +278,7 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
             "{suite:<12} {passed:>6} {failed:>6} {skipped:>7} {second_tries:>12} {minutes:>8.1} {allowed_minutes:>8}{note}"
         );
     }
+
     let mut passed = 0;
     let mut failed = 0;
     let mut skipped = 0;
@@ -288,6 +293,7 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
         skipped += session.skipped;
         ignored += session.ignored_by_cargo;
     }
+
     println!("{ignored} of these checks are tests that cargo ignores");
     println!("{passed} passed, {failed} failed, {skipped} skipped");
     ensure!(

@@ -33,10 +33,12 @@ pub fn check(history: &History) -> Vec<Violation> {
             let difference =
                 |other: &&ReplicaLog| first_difference(other, log, partition.deleted_before);
             let differences: Vec<_> = checked.iter().map(difference).collect();
+
             // A copy of a log that has been checked has the same faults.
             if differences.iter().any(Option::is_none) {
                 continue;
             }
+
             if let (Some(Some(offset)), Some(first)) = (differences.first(), checked.first()) {
                 let replicas = [first.replica, log.replica];
                 found.add(Violation::Diverged {
@@ -45,6 +47,7 @@ pub fn check(history: &History) -> Vec<Violation> {
                     replicas,
                 });
             }
+
             contents(log, partition, &index.sent, &mut found);
             checked.push(log);
         }
@@ -163,6 +166,7 @@ fn contents(
                 found: offset,
             });
         }
+
         expected = offset + 1;
         offsets.insert(offset, record);
         let Some(record) = record else { continue };
@@ -175,6 +179,7 @@ fn contents(
             });
             continue;
         }
+
         records.insert(record, offset);
         if !matches!(sent.get(&record), Some((to, outcome)) if *to == number && *outcome != Outcome::Refused)
         {
@@ -184,6 +189,7 @@ fn contents(
                 offset,
             });
         }
+
         let latest = latest.entry(record.producer).or_insert(record.number);
         if record.number < *latest {
             found.add(Violation::Reordered {

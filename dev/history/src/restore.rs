@@ -44,12 +44,14 @@ impl Moment {
             }
             history.events.push(event);
         }
+
         for transaction in transactions.transactions[self.transactions..]
             .iter_mut()
             .filter(|later| later.end == End::Committed)
         {
             transaction.end = End::Unknown;
         }
+
         writes[self.writes..]
             .iter_mut()
             .for_each(|write| write.is_acknowledged = false);

@@ -69,6 +69,7 @@ mod tests {
                 outcome,
             })
             .into();
+
         let mut deliveries = Deliveries::default();
         deliveries.deliver(&[first, second]);
         deliveries.accept(&[first]);

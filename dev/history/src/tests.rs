@@ -152,6 +152,7 @@ fn a_record_is_in_the_wrong_partition() {
             outcome: Unknown,
         },
     ];
+
     let expected = [
         NotScanned { partition: 3 },
         Phantom {
@@ -214,6 +215,7 @@ fn records_of_a_producer_are_reordered() {
             behind: 1,
         }],
     );
+
     let [early, late] = [5, 1].map(|number| Record {
         producer: number as u32,
         number,
@@ -225,6 +227,7 @@ fn records_of_a_producer_are_reordered() {
             offset: Some(offset),
         },
     };
+
     let entries = vec![(0, Some(early)), (1, Some(late))];
     let logs = vec![ReplicaLog {
         replica: 1,
@@ -252,6 +255,7 @@ fn offsets_are_missing() {
                 offset: Some(offset),
             },
         };
+
         let events = offsets
             .iter()
             .copied()
@@ -271,6 +275,7 @@ fn offsets_are_missing() {
             }],
         })
     };
+
     let gap = |expected, found| Gap {
         partition: 0,
         expected,
@@ -360,6 +365,7 @@ fn deleted_records_are_not_missed() {
         },
         acknowledged(1, 1),
     ];
+
     let log = |replica, entries: &[(i64, Option<Record>)]| ReplicaLog {
         replica,
         partition: 0,
@@ -439,6 +445,7 @@ fn the_offset_of_a_group_goes_back() {
         &[],
         &[],
     );
+
     // A commit without an answer may count or not, but it cannot be taken back once it was seen.
     finds(
         &[committed(5, true), committed(9, false), fetched(Some(5))],

@@ -83,6 +83,7 @@ pub fn check(history: &TransactionHistory) -> Vec<Anomaly> {
         for record in records {
             *counts.entry(*record).or_default() += 1;
         }
+
         for (transaction, first_view) in history.transactions.iter().zip(&mut first_views) {
             let is_visible = check_view(transaction, reader, &counts, &mut found);
             let (first, was_visible) = *first_view.get_or_insert((reader, is_visible));
@@ -100,10 +101,12 @@ pub fn check(history: &TransactionHistory) -> Vec<Anomaly> {
             }
         }
     }
+
     if history.readers.is_empty() && !history.transactions.is_empty() {
         found.push(Anomaly::NotRead);
         return found;
     }
+
     let took_effect =
         history.transactions.iter().zip(first_views).filter(
             |(transaction, view)| match transaction.end {
@@ -112,6 +115,7 @@ pub fn check(history: &TransactionHistory) -> Vec<Anomaly> {
                 End::Unknown => view.is_some_and(|(_, is_visible)| is_visible),
             },
         );
+
     let committed: Vec<(u32, i64)> = took_effect
         .filter_map(|(transaction, _)| transaction.offset)
         .collect();
@@ -139,6 +143,7 @@ fn check_view(
         (End::Committed, None, Some(record)) => Some(Anomaly::LostCommit { reader, record }),
         _ => None,
     });
+
     let repeated = records().filter(|record| counts.get(record).is_some_and(|count| *count > 1));
     found.extend(repeated.map(|record| Anomaly::ReadTwice { reader, record }));
     read.is_some()
@@ -154,6 +159,7 @@ fn check_offsets(history: &TransactionHistory, committed: &[(u32, i64)], found: 
     {
         found.push(Anomaly::AbortedOffset { group, offset });
     }
+
     let last: HashMap<u32, i64> = committed.iter().copied().collect();
     for (&group, &fetched) in &history.final_offsets {
         let expected = last.get(&group).copied();

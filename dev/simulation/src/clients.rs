@@ -146,6 +146,7 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
     tokio::spawn(metadata::watch(client()));
     tokio::spawn(groups::look_for_coordinator(client()));
     tokio::spawn(committed::audit(client()));
+
     let mut work = Vec::<std::pin::Pin<Box<dyn Future<Output = ()> + Send>>>::new();
     for _ in 0..PRODUCERS {
         work.push(Box::pin(producer::produce(client())));
@@ -153,8 +154,10 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
     for group in transactions::GROUPS {
         work.push(Box::pin(transactions::transact(client(), group)));
     }
+
     shared.seen().transacting = transactions::GROUPS.len();
     let scenario = shared.seen().scenario;
+
     // These readers cannot go back to a truncation.
     if !matches!(scenario, Scenario::Tail | Scenario::Disks) {
         work.push(Box::pin(reader::read(client())));
@@ -163,17 +166,20 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
         }
         work.push(Box::pin(committed::follow(client())));
     }
+
     work.push(Box::pin(groups::commit(client(), groups::BUSY)));
     if scenario.runs_everything() {
         work.push(Box::pin(groups::commit(client(), groups::QUIET)));
         work.push(Box::pin(table::write(client())));
         work.push(Box::pin(share::consume(client())));
     }
+
     match scenario {
         Scenario::Machines | Scenario::Disks => work.push(Box::pin(topics::change(client()))),
         Scenario::Files => work.push(Box::pin(leaders::prefer_victim(client()))),
         Scenario::Tail | Scenario::Silence => {}
     }
+
     shared.seen().working = work.len();
     let mut first = client();
     let shared = shared.clone();
@@ -210,6 +216,7 @@ impl Client {
             network: Network::Simulated(member),
             ..Config::default()
         };
+
         let dialer = Dialer::new(config).expect("there are no files to read");
         Self {
             dialer,
@@ -251,6 +258,7 @@ impl Client {
                 connection
             }
         };
+
         let answer = connection
             .request_in(request, connection.version_of::<R>(version)?)
             .await;

@@ -97,11 +97,13 @@ impl Faults {
         let Some(id) = watch.prepared_on(&world.machines, committing) else {
             return;
         };
+
         self.commit_watch = None;
         let length = self.length(MS * 1500);
         for machine in world.machines.iter_mut().filter(|machine| machine.id == id) {
             machine.kill(&world.network, world.now + length);
         }
+
         self.note(
             world,
             format!(
@@ -153,6 +155,7 @@ impl Faults {
             .extract_if(.., |(at, _)| is_due(*at))
             .map(|(_, repair)| repair)
             .collect();
+
         for repair in due {
             match repair {
                 Repair::Power(place) => world.network.is_back(&world.machines[place].member),
@@ -320,6 +323,7 @@ impl Faults {
             (until, Repair::Names(first.id, second.id)),
             (until, Repair::Links),
         ]);
+
         let ms = until.saturating_sub(*now).as_millis();
         format!(
             "nodes {} and {} swap their addresses, and their names follow after {ms} ms",
@@ -344,6 +348,7 @@ impl Faults {
             .filter(|machine| machine.id != own.id)
             .collect();
         let other = others[self.random.below(others.len() as u64) as usize];
+
         match self.random.below(5) {
             0 => {
                 cut(&own.member, &other.member);

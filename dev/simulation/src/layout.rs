@@ -31,12 +31,14 @@ impl Layout {
                 distant: None,
             };
         }
+
         let is_timed = scenario == Scenario::Silence;
         let count = if is_timed {
             random.pick(&[3, 3, 3, 5])
         } else {
             random.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 4, 5])
         };
+
         // More machines take longer to simulate, so most clusters combine the roles.
         let combined = if random.one_in(3) { 0 } else { BROKERS.len() };
         let controllers = BROKERS
@@ -52,12 +54,14 @@ impl Layout {
             late: None,
             distant: None,
         };
+
         if random.one_in(4) {
             layout.late = Some((
                 random.pick(&BROKERS),
                 Duration::from_millis(1000 + random.below(3000)),
             ));
         }
+
         if random.one_in(5) && !is_timed {
             let delay = Duration::from_millis(random.pick(&[30, 80, 150]));
             layout.distant = Some((random.pick(&layout.machines()), delay));
@@ -96,6 +100,7 @@ impl Layout {
                 9093,
             ),
         ];
+
         let own = || roles.iter().filter(|(has, ..)| *has);
         let listeners =
             own().map(|(_, _, listener, port)| format!("{listener}://{}:{port}", name(id)));

@@ -123,6 +123,7 @@ impl Machine {
         {
             self.state = State::Running(self.start());
         }
+
         let ended = match &mut self.state {
             State::Running(process) => process.run(until),
             State::Stopped(_) | State::Down(_) => None,

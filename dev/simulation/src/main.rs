@@ -120,6 +120,7 @@ fn main() -> ExitCode {
             .and_then(|at| words.get(at + 1))
     };
     let bug = Bug::all().find(|bug| option(PLANT).is_some_and(|name| *name == bug.name()));
+
     if words.contains(&PLANT) && (bug.is_none() || !cfg!(debug_assertions)) {
         eprintln!(
             "{PLANT} needs a debug build and one of {:?}",
@@ -127,6 +128,7 @@ fn main() -> ExitCode {
         );
         return ExitCode::from(2);
     }
+
     let is_chosen =
         |scenario: &Scenario| option(SCENARIO).is_none_or(|name| *name == scenario.name());
     let is_known = |word: &&str| !word.starts_with('-') || OPTIONS.contains(word);
@@ -138,6 +140,7 @@ fn main() -> ExitCode {
         eprint!("{USAGE}");
         return ExitCode::from(2);
     };
+
     let variant = Variant {
         has_power_cuts: !words.contains(&NO_POWER_CUTS),
         is_tiered: words.contains(&TIERED),
@@ -153,6 +156,7 @@ fn main() -> ExitCode {
             .zip(option("--jobs").map_or(Some(0), |jobs| jobs.parse().ok()))
             .map(|(seeds, jobs)| seeds::run(seeds, jobs, variant)),
     };
+
     match result {
         Some(true) => ExitCode::SUCCESS,
         Some(false) => ExitCode::FAILURE,
@@ -173,6 +177,7 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
             .with_ansi(false);
         lines.finish().with(own).init();
     }
+
     // The standard library and others keep random numbers for each thread.
     let simulation = thread::Builder::new().stack_size(STACK).spawn(move || {
         if let Some(bug) = variant.bug {
@@ -189,6 +194,7 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
     for violation in &outcomes.violations {
         println!("VIOLATION  {violation}");
     }
+
     println!(
         "seed {seed}: trace {:016x}, {}",
         outcomes.trace, outcomes.summary

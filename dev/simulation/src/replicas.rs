@@ -26,6 +26,7 @@ fn read(machine: &Machine) -> Result<Logs, String> {
         let Some(folder) = folder.map(|folder| folder.display().to_string()) else {
             continue;
         };
+
         // Topics that were deleted go after a while. What was set aside belongs to no partition: after a loss of power, a folder may not say
         // any more whose it was, and the partition got a new one.
         let is_replica = !["-delete", "-stray"]
@@ -39,6 +40,7 @@ fn read(machine: &Machine) -> Result<Logs, String> {
             text.extend(content);
         }
     }
+
     let mut logs = Logs::new();
     for (folder, text) in texts {
         let batches: Result<Vec<_>, _> = Batches::new(Bytes::from(text))
@@ -62,6 +64,7 @@ pub(crate) fn scan(machines: &[Machine], topic: &str) -> Result<Vec<ReplicaLog>,
             let Some(Ok(partition)) = number.map(str::parse) else {
                 continue;
             };
+
             let mut entries = Vec::new();
             for batch in batches {
                 let records = batch
@@ -72,6 +75,7 @@ pub(crate) fn scan(machines: &[Machine], topic: &str) -> Result<Vec<ReplicaLog>,
                     entries.push((record.offset.0, record.value.and_then(of_value)));
                 }
             }
+
             found.push(ReplicaLog {
                 replica: machine.id.unsigned_abs(),
                 partition,
@@ -138,6 +142,7 @@ fn compare<'a>(
             let start =
                 |batches: &[RecordBatch]| batches.first().map_or(0, |batch| batch.base_offset.0);
             let start = start(ours).max(start(theirs));
+
             // What controllers write about their elections has the time of each one's clock.
             let counts = |batch: &&RecordBatch| {
                 batch.base_offset.0 >= start
@@ -148,6 +153,7 @@ fn compare<'a>(
             };
             let ours = from(ours);
             let theirs = from(theirs);
+
             if ours != theirs {
                 let same = ours.iter().zip(&theirs).take_while(|(a, b)| a == b).count();
                 let [ours, theirs] = [ours, theirs].map(|batches| describe(batches.get(same)));

@@ -116,9 +116,11 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
                 missing(&shared.seen())
             ));
         }
+
         let recovery = world.now - healed;
         shared.seen().is_settled = true;
         world.run_for(QUIET);
+
         // Right after the last fault, the nodes may not know yet that one of them was away, and a slow disk may still write.
         let is_equal = replicas::differences(&world.machines, scenario)
             .is_ok_and(|differences| differences.is_empty());
@@ -210,6 +212,7 @@ fn check_table_and_share_group(world: &World, seen: &Observations) -> Vec<String
             .iter()
             .map(|record| format!("the share group got {record} after it had accepted it")),
     );
+
     for machine in world.machines.iter().filter(|machine| machine.is_broker()) {
         match replicas::table(machine)
             .map(|log| history::compaction::wrong_keys(&seen.writes, &log))
@@ -266,6 +269,7 @@ fn missing(seen: &Observations) -> String {
             }
         }
     }
+
     for (name, must_exist) in &seen.topics {
         if first
             .iter()
@@ -275,6 +279,7 @@ fn missing(seen: &Observations) -> String {
             return format!("{name} exists: {}", !must_exist);
         }
     }
+
     match views.all(|view| view == first) {
         true => String::new(),
         false => "the nodes name different topics".to_owned(),

@@ -56,6 +56,7 @@ impl Scenario {
             // So all logs can be compared byte for byte.
             return &[("log.cleaner.enable", "false")];
         }
+
         &[
             ("log.roll.ms", "1500"),
             ("log.cleaner.backoff.ms", "1500"),

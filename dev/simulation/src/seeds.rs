@@ -58,10 +58,12 @@ pub(crate) fn run(seeds: Range<u64>, jobs: usize, variant: Variant) -> bool {
             });
         }
     });
+
     let mut failed = failed
         .into_inner()
         .expect("nothing panics while it holds this lock");
     failed.sort_unstable();
+
     let seconds = started.elapsed().as_secs_f64();
     println!(
         "{count} simulations in {seconds:.0} s, {} failed: {failed:?}",
@@ -88,6 +90,7 @@ fn run_process(arguments: &[String]) -> io::Result<(String, Option<ExitStatus>)>
         .stdout(writer.try_clone()?)
         .stderr(writer)
         .spawn()?;
+
     // The pipe ends when the process does.
     let (is_reading, has_ended) = mpsc::channel::<()>();
     let output = thread::spawn(move || {
@@ -99,6 +102,7 @@ fn run_process(arguments: &[String]) -> io::Result<(String, Option<ExitStatus>)>
     if has_timed_out {
         child.kill()?;
     }
+
     let status = child.wait()?;
     let output = output.join().expect("reading does not panic")?;
     Ok((

@@ -106,6 +106,7 @@ pub unsafe extern "C" fn clock_gettime(
         | libc::CLOCK_BOOTTIME => Some(UPTIME + monotonic()),
         _ => None,
     };
+
     match shown {
         Some(shown) => {
             let seconds = libc::time_t::try_from(shown.as_secs()).unwrap_or(libc::time_t::MAX);
@@ -199,6 +200,7 @@ mod tests {
             assert_eq!(start.1.elapsed().unwrap(), Duration::from_secs(2));
             assert_eq!(start.0.elapsed(), Duration::from_secs(5));
         });
+
         let now = SystemTime::now();
         thread::sleep(Duration::from_millis(2));
         assert!(

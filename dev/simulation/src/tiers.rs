@@ -29,6 +29,7 @@ pub(crate) fn batches_before(machine: &Machine, segment: &Path) -> Result<Vec<u8
     else {
         return Ok(Vec::new());
     };
+
     let host = Host {
         files: Arc::new(machine.bucket.files.clone()),
         threads: Threads::Simulated(Pace::new(|| Duration::ZERO)),
@@ -76,6 +77,7 @@ async fn read(archive: &Archive, manifest: &Manifest, end: Offset) -> Result<Vec
             upper_bound: entry.end.min(end),
             min_one_batch: true,
         };
+
         for block in archive.index(&entry).await?.blocks {
             batches.extend(
                 archive
@@ -87,6 +89,7 @@ async fn read(archive: &Archive, manifest: &Manifest, end: Offset) -> Result<Vec
             );
         }
     }
+
     manifest
         .holes
         .first()

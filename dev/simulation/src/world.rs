@@ -45,6 +45,7 @@ impl World {
                 syncs,
             )
         };
+
         let machines = layout.machines().into_iter().map(machine).collect();
         let clients = Builder::new_current_thread()
             .enable_time()

@@ -58,6 +58,7 @@ fn planted_faults_of_storage_are_found() {
                 .lines()
                 .any(|line| line.starts_with("VIOLATION") && line.contains(violation))
         };
+
         // These seeds have the usual accidents.
         let seed = (0..200).step_by(8).find(finds);
         println!("{bug}: found by seed {seed:?}");

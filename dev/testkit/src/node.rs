@@ -164,6 +164,7 @@ fn run(config: ServerConfig) -> Result<Running, StartError> {
             broker.shutdown().await.unwrap();
         });
     });
+
     let (addresses, admin, cluster_id) = reported.recv().expect("the broker's thread has died")?;
     Ok(Running {
         addresses,

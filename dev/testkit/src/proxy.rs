@@ -77,6 +77,7 @@ impl Proxy {
             requests: AtomicU64::new(0),
             faults: AtomicU64::new(0),
         });
+
         let (stop, stopped) = oneshot::channel();
         let (report, reported) = mpsc::channel();
         let of_thread = shared.clone();
@@ -93,6 +94,7 @@ impl Proxy {
                 let _ = stopped.await;
             });
         });
+
         let port = reported.recv().expect("the proxy's thread has died");
         Self {
             address: SocketAddr::from(([127, 0, 0, 1], port)),
@@ -171,6 +173,7 @@ impl Shared {
             is_here,
             "the proxy stands in front of brokers of this machine only, not of {host}:{port}"
         );
+
         let mut ports = self.ports.lock().unwrap();
         *ports.entry((host.to_owned(), port)).or_insert_with(|| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -241,6 +244,7 @@ async fn carry_requests(
                 .map_err(|_| io::ErrorKind::InvalidData)?,
             version: i16::from_be_bytes([v0, v1]),
         };
+
         let fate = shared.fate_of(&exchange);
         match fate {
             Fate::LoseRequest => return Ok(()),
@@ -248,6 +252,7 @@ async fn carry_requests(
             Fate::DelayRequest(delay) => tokio::time::sleep(delay).await,
             Fate::Pass | Fate::DelayAnswer(_) | Fate::LoseAnswer => {}
         }
+
         passing.lock().unwrap().push_back(InFlightRequest {
             correlation_id: i32::from_be_bytes(id),
             exchange,
@@ -277,6 +282,7 @@ async fn carry_answers(
             Fate::DelayAnswer(delay) => tokio::time::sleep(delay).await,
             _ => {}
         }
+
         shared.thawed().await;
         let port_for = |host: &str, port| shared.port_for(host, port);
         write_frame(

@@ -37,6 +37,7 @@ fn code_under(path: &Path) -> String {
             .map(|entry| code_under(&entry.unwrap().path()))
             .collect();
     }
+
     if path.extension().is_none_or(|extension| extension != "rs") {
         return String::new();
     }

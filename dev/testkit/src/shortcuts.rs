@@ -36,6 +36,7 @@ impl Wire {
             configs: configs.iter().map(config).collect(),
             ..CreatableTopic::default()
         };
+
         let request = CreateTopicsRequest {
             topics: vec![topic],
             timeout_ms: 30_000,

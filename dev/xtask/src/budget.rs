@@ -57,6 +57,7 @@ fn build_baseline() -> Result<f64> {
     if clone.exists() {
         fs::remove_dir_all(&clone)?;
     }
+
     steps::quiet(
         Command::new("git")
             .args(["clone", "--no-checkout", "."])

@@ -13,6 +13,7 @@ fn pages() -> Result<BTreeMap<String, String>> {
         "docs/reference/configuration.md".to_owned(),
         config::reference_markdown(),
     );
+
     // The commands know the broker, which this program must build without: it also writes the broker's code.
     let program = [
         "run",
@@ -22,6 +23,7 @@ fn pages() -> Result<BTreeMap<String, String>> {
         "--example",
         "pages",
     ];
+
     let printed = steps::quiet(
         workspace::cargo()
             .args(program)
@@ -55,6 +57,7 @@ pub(crate) fn run() -> Result<()> {
         fs::remove_file(workspace::root().join(&path)).with_context(|| path.clone())?;
         println!("    removed {path}");
     }
+
     for (path, wanted) in &pages {
         let file = workspace::root().join(path);
         if fs::read_to_string(&file).is_ok_and(|found| found == *wanted) {

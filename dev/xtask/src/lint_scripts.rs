@@ -31,6 +31,7 @@ fn python() -> Result<()> {
         ]);
         steps::quiet(pip.arg(&folder))?;
     }
+
     steps::run(
         Command::new(ruff)
             .args(["check", "--quiet", "--no-cache", "interop"])
@@ -52,6 +53,7 @@ fn javascript() -> Result<()> {
         lint.env("NODE_PATH", modules)
             .current_dir(workspace::root()),
     )?;
+
     let tsc = node_modules(&[TYPESCRIPT], "tsc")?.join(".bin/tsc");
     PAGES.into_iter().try_for_each(|page| {
         steps::run(

@@ -118,6 +118,7 @@ fn run(arguments: &[String]) -> Result<()> {
         print!("{USAGE}");
         return Ok(());
     };
+
     std::env::set_current_dir(workspace::root())?;
     match command.as_str() {
         "verify" => verify::run(),

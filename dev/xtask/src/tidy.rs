@@ -28,6 +28,7 @@ pub(crate) fn run() -> Result<()> {
     let mut files = Vec::new();
     let mut pure = PureModules::default();
     let mut paths = committed_files()?;
+
     // Some are deleted, but that is not committed yet.
     paths.retain(|path| workspace::root().join(path).exists());
     for path in paths.iter().cloned() {
@@ -37,6 +38,7 @@ pub(crate) fn run() -> Result<()> {
         pure.note(&path, &text);
         files.push((path, text));
     }
+
     problems.extend(
         files
             .iter()

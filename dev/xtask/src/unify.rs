@@ -54,12 +54,14 @@ pub(crate) fn run(check: bool) -> Result<()> {
         }
         return Ok(());
     }
+
     let mut wanted = BTreeSet::new();
     write(&wanted)?;
     let all = units("--workspace")?;
     for package in &packages {
         wanted.extend(differing(package, &all)?);
     }
+
     // What it asks for has dependencies of its own.
     loop {
         write(&wanted)?;
@@ -110,13 +112,16 @@ fn parse(tree: &str) -> BTreeSet<Unit> {
             hosts.push(text == "[build-dependencies]");
             continue;
         }
+
         let Some((package, features)) = text.trim_end_matches(" (*)").split_once('|') else {
             continue;
         };
         hosts.truncate(depth + 1);
+
         let for_host = hosts[depth] || package.ends_with("(proc-macro)");
         hosts.push(for_host);
         let package = package.trim_end_matches(" (proc-macro)");
+
         // A crate of ours has its path behind the version.
         if let Some((name, version)) = package.split_once(" v").filter(|_| !package.ends_with(')'))
         {
@@ -161,6 +166,7 @@ fn write(units: &BTreeSet<Unit>) -> Result<()> {
             "{key} version = \"{version}\", default-features = false, features = {features:?} }}\n"
         );
     }
+
     let mut text = format!("{head}{MARK}");
     for (for_host, lines) in tables {
         let table = if for_host {
@@ -188,6 +194,7 @@ ours v0.1.0 (crates/ours)|
 [dev-dependencies]
 `-- libc v0.2.0|default,std (*)
 ";
+
         let units = super::parse(tree);
         let units: Vec<_> = units
             .iter()

@@ -94,6 +94,7 @@ fn deny() -> Result<()> {
             .args(check)
             .args(["licenses", "bans", "sources"]),
     )?;
+
     if !has_advisory_database() {
         println!(
             "    advisories are skipped; `{} fetch db` gets their database",
@@ -102,6 +103,7 @@ fn deny() -> Result<()> {
         println!("0 passed, 0 failed, 1 skipped");
         return Ok(());
     }
+
     steps::run(
         Command::new(tool)
             .arg("--offline")
@@ -133,10 +135,12 @@ fn provision_deny() -> Result<PathBuf> {
     {
         return Ok(present.clone());
     }
+
     println!(
         "    installing cargo-deny {DENY_VERSION} under {}",
         tools.display()
     );
+
     let python = tools.join("python");
     let packaged = steps::quiet(Command::new("python3").args(["-m", "venv"]).arg(&python))
         .and_then(|_| {
@@ -148,6 +152,7 @@ fn provision_deny() -> Result<PathBuf> {
             ];
             steps::quiet(Command::new(python.join("bin/pip")).args(install))
         });
+
     match packaged {
         Ok(_) => Ok(from_python),
         Err(error) => {

@@ -119,6 +119,7 @@ fn member(package: &Value) -> Result<Member> {
         .parent()
         .context("a manifest has a folder")?
         .to_path_buf();
+
     // The root's folder has whatever name somebody gave to the clone.
     let is_root = folder.join("crates").is_dir();
     let named = || {
@@ -132,6 +133,7 @@ fn member(package: &Value) -> Result<Member> {
         named().context("a folder has a name")?
     };
     let mut dependencies = Vec::new();
+
     for dependency in array(package, "dependencies")? {
         dependencies.push(Dependency {
             package: text(dependency, "name")?.to_owned(),
@@ -143,6 +145,7 @@ fn member(package: &Value) -> Result<Member> {
             },
         });
     }
+
     Ok(Member {
         name,
         package: text(package, "name")?.to_owned(),

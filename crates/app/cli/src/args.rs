@@ -249,6 +249,7 @@ fn with_equivalent(mut error: clap::Error, words: &[OsString]) -> clap::Error {
     let found = EQUIVALENTS.iter().find(|(noun, verbs, _)| {
         *noun == word(1).trim_end_matches('s') && verbs.contains(&word(2))
     });
+
     if let Some((.., ours)) =
         found.filter(|_| error.kind() == clap::error::ErrorKind::InvalidSubcommand)
     {
@@ -293,6 +294,7 @@ fn with_default_command(mut words: Vec<OsString>) -> Vec<OsString> {
                 .any(|option| option.get_long() == Some(name))
         })
     };
+
     if words
         .get(1)
         .and_then(|word| word.to_str())
@@ -314,16 +316,19 @@ fn with_cluster_options_last(words: Vec<OsString>) -> Vec<OsString> {
     {
         first += count;
     }
+
     let tree = command();
     let mut level = &tree;
     let mut end = first;
     while let Some(below) = words.get(end).and_then(|word| level.find_subcommand(word)) {
         (level, end) = (below, end + 1);
     }
+
     // No command follows. clap reports that best with the arguments in their original order.
     if end == first {
         return words;
     }
+
     [
         &words[..1],
         &words[first..end],
@@ -345,6 +350,7 @@ fn words_of_option(options: &clap::Command, word: &str) -> Option<usize> {
             (&short[..at], at < short.len())
         }
     };
+
     let is_long = word.starts_with("--");
     let is_it = |option: &&clap::Arg| match is_long {
         true => {
@@ -614,6 +620,7 @@ mod tests {
                 .filter(|line| line.trim_start().starts_with("mainstem"))
                 .collect();
             assert!(!examples.is_empty(), "`{path}` has no example");
+
             for example in examples {
                 assert!(example.len() <= 80, "{path}: {example}");
                 let words = words_of(example);
@@ -627,6 +634,7 @@ mod tests {
                     "{path}: {example}: {parsed:?}"
                 );
             }
+
             for argument in command.get_arguments() {
                 assert!(
                     argument.get_help().is_some(),

@@ -65,6 +65,7 @@ impl Sources<'_> {
             self.environment
                 .map(|addresses| (BOOTSTRAP.to_owned(), addresses)),
         );
+
         // librdkafka's other name for it.
         let named = |key: &str| {
             if key == "metadata.broker.list" {
@@ -149,6 +150,7 @@ impl ClusterArguments {
                 .transpose()?
                 .flatten(),
         };
+
         let profile = match (chosen, profiles) {
             (Some(name), Some(profiles)) => profiles.get(&name)?,
             (Some(name), None) => {
@@ -306,11 +308,13 @@ pub(crate) async fn reach_brokers(cluster: &Cluster) -> Result<(), Failure> {
         .copied()
         .take(MAX_PROBED_BROKERS)
         .collect();
+
     let mut attempts = tokio::task::JoinSet::new();
     for id in brokers {
         let cluster = cluster.clone();
         attempts.spawn(async move { cluster.node(id).await.map(drop) });
     }
+
     let mut first_error = None;
     while let Some(Ok(attempt)) = attempts.join_next().await {
         match attempt {
@@ -335,6 +339,7 @@ mod tests {
             pair("metadata.broker.list", "typed:1"),
             pair("client.rack", "b"),
         ];
+
         for (sources, bootstrap, rack) in [
             (Sources::default(), DEFAULT_BOOTSTRAP, None),
             (

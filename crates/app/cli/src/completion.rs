@@ -59,6 +59,7 @@ pub(crate) fn subjects(typed: &OsStr) -> Vec<CompletionCandidate> {
     let url = inline.map(|(_, url)| url).or(separate).map(str::to_owned);
     let cluster = named_in(&words);
     let (sender, receiver) = std::sync::mpsc::channel();
+
     // The calls block, so the thread is left behind after the timeout.
     let _ = std::thread::Builder::new().spawn(move || {
         let api = crate::schema_registry::Settings::new(url.as_deref(), &cluster)
@@ -106,6 +107,7 @@ pub(crate) fn with_settings(typed: &OsStr) -> Vec<CompletionCandidate> {
     let Some(kind) = kind_in(&words) else {
         return Vec::new();
     };
+
     let settings = keys(kind.scope()).map(|key| format!("{key}=")).collect();
     let is_change = words
         .iter()
@@ -193,6 +195,7 @@ fn named_in(words: &[String]) -> ClusterArguments {
     }
     let mut kept = vec!["mainstem".to_owned()];
     let mut words = words.iter();
+
     while let Some(word) = words.next() {
         let name = word.split('=').next().unwrap_or_default();
         const LONG: [&str; 4] = [
@@ -208,6 +211,7 @@ fn named_in(words: &[String]) -> ClusterArguments {
             kept.push(word.clone());
         }
     }
+
     ClusterOnly::try_parse_from(kept)
         .map(|only| only.cluster)
         .unwrap_or_default()

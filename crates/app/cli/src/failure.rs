@@ -234,6 +234,7 @@ fn exit_of(error: &Error) -> Exit {
         Error::GaveUp { last, .. } if exit_of(last) != Exit::Other => return exit_of(last),
         _ => {}
     }
+
     match error.code() {
         _ if is_denial(error) => Exit::Authorisation,
         Some(

@@ -70,13 +70,16 @@ fn dispatch() -> Result<ExitCode, Failure> {
             note!("{}", failure::bug(&panic.to_string()))
         }));
     }
+
     if let Some((tool, arguments)) = kafka_tools::requested(std::env::args_os()) {
         return Ok(tool.run(&arguments));
     }
+
     // A shell that wants completions sets the variable `COMPLETE`. Then this call prints them and ends the process.
     clap_complete::CompleteEnv::with_factory(args::command)
         .shells(completion::shells())
         .complete();
+
     let done = match scripts::requested(&std::env::args_os().collect::<Vec<_>>()) {
         None => run(std::env::args_os().collect()),
         Some(Script::Server(words)) => run(words),

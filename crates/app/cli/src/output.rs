@@ -152,6 +152,7 @@ impl Grid {
                 .iter()
                 .map(|(heading, alignment)| cell(heading, *alignment)),
         );
+
         for row in &self.rows {
             table.add_row(
                 self.headings
@@ -160,6 +161,7 @@ impl Grid {
                     .map(|((_, alignment), text)| cell(&visible(text), *alignment)),
             );
         }
+
         for column in table.column_iter_mut() {
             column.set_padding((0, 2));
         }
@@ -535,6 +537,7 @@ mod tests {
                 "{format:?}"
             );
         }
+
         let json = render_list(Format::Json, &topics(), false).unwrap();
         assert!(
             json.starts_with("[\n  {\n    \"topic\": \"a\"") && json.ends_with("]\n"),
@@ -584,6 +587,7 @@ mod tests {
                 "{format:?}"
             );
         }
+
         assert!(
             render_documents(Format::Json, &topics(), false)
                 .unwrap()
@@ -604,6 +608,7 @@ mod tests {
                 ..topics()[0]
             },
         ];
+
         let drawn = Grid::of(&topics).draw(false);
         assert_eq!(
             drawn,

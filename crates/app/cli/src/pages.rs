@@ -43,6 +43,7 @@ pub fn pages() -> Vec<(String, String)> {
         );
         pages.push((format!("{name}.md"), page(command)));
     }
+
     index.push_str(
         "- [`mainstem kafka-TOOL`](kafka-tools.md): Run Kafka's own command-line tools\n",
     );
@@ -92,12 +93,14 @@ fn section(page: &mut String, command: &Command, path: &str, level: usize) {
     if !examples.is_empty() {
         block(page, examples);
     }
+
     let usage = command.clone().bin_name(path).render_usage().to_string();
     block(page, &usage);
     let arguments: Vec<&Arg> = command
         .get_arguments()
         .filter(|arg| is_described(arg))
         .collect();
+
     if !arguments.is_empty() {
         page.push_str("| argument | meaning |\n|---|---|\n");
         for argument in arguments {
@@ -110,6 +113,7 @@ fn section(page: &mut String, command: &Command, path: &str, level: usize) {
         }
         page.push('\n');
     }
+
     if let Some(more) = command.get_after_help() {
         block(page, &more.to_string());
     }
@@ -147,6 +151,7 @@ fn names_of(argument: &Arg) -> String {
     if takes_value && let Some(last) = names.last_mut() {
         *last = format!("{last} {value}");
     }
+
     names
         .iter()
         .map(|name| format!("`{}`", cell(name)))
@@ -169,6 +174,7 @@ fn meaning(argument: &Arg) -> String {
     if !values.is_empty() && argument.get_action().takes_values() {
         let _ = write!(text, " One of {}.", values.join(", "));
     }
+
     let defaults: Vec<_> = argument
         .get_default_values()
         .iter()
@@ -193,6 +199,7 @@ mod tests {
     fn every_command_has_a_page_with_examples() {
         let pages = pages();
         let index = &pages.last().unwrap().1;
+
         // The last two pages are the index and the one about Kafka's tools.
         for (file, text) in &pages[..pages.len() - 2] {
             assert!(index.contains(&format!("({file})")), "{file}");
@@ -205,6 +212,7 @@ mod tests {
                 "{file} has no example"
             );
         }
+
         let topic = &pages.iter().find(|(file, _)| file == "topic.md").unwrap().1;
         assert!(
             topic.contains("## `mainstem topic create`") && topic.contains("`--partitions N`"),

@@ -47,6 +47,7 @@ impl Profiles {
                 .strip_suffix(".properties")
                 .map(str::to_owned)
         };
+
         // Skips other files.
         let mut names: Vec<String> = entries
             .filter_map(name)
@@ -230,6 +231,7 @@ mod tests {
             let mode = host::fs::mode(&fs::metadata(profiles.0.join(path)).unwrap());
             assert_eq!(mode, cfg!(unix).then_some(0o600), "{path}");
         }
+
         profiles.delete("staging").unwrap();
         assert_eq!(profiles.current().unwrap(), None);
         for failed in [

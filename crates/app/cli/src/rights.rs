@@ -108,6 +108,7 @@ fn advice_for(command: &Invocation, error: &Error) -> String {
         Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => (3, "cluster", "--cluster"),
         _ => return "a token for another user needs `create-tokens` on that user".to_owned(),
     };
+
     let operations = if rights[column].is_empty() {
         DESCRIBE[column]
     } else {

@@ -86,6 +86,7 @@ impl Settings {
         if let Some(url) = self.url() {
             return self.open(url);
         }
+
         // Without any address, all is on this machine. Its registry may run without a broker beside it.
         let is_local = cluster.is_default()?;
         match cluster
@@ -121,6 +122,7 @@ impl Settings {
             self.properties
                 .insert(format!("schema.registry.{key}"), value.clone());
         }
+
         // Whoever may join the registry's group chooses a discovered address, so only a named one gets the password.
         if self.url().is_some()
             && !self.properties.keys().any(|key| is_login(key))
@@ -144,10 +146,12 @@ impl Settings {
         if urls.iter().any(|url| url.contains('@')) {
             settings.properties.retain(|key, _| !is_login(key));
         }
+
         settings.properties.insert(URL.to_owned(), urls.join(","));
         // Somebody waits for the command.
         settings.set_default("http.connect.timeout.ms", "2500");
         settings.set_default("max.retries", "0");
+
         let pairs = settings
             .properties
             .iter()
@@ -232,6 +236,7 @@ impl Api {
     pub(crate) fn subjects(&self, with_deleted: bool) -> Result<Vec<String>, Error> {
         let path = format!("/subjects?deleted={with_deleted}");
         let mut subjects = self.list(&path)?;
+
         // Not every registry has contexts.
         let contexts = match self.list("/contexts") {
             Err(Error::Refused { .. }) => Vec::new(),
@@ -247,6 +252,7 @@ impl Api {
                 percent_encode(&format!(":{context}:"))
             ))?);
         }
+
         let mut subjects: Vec<String> = subjects
             .iter()
             .filter_map(|it| Some(it.as_str()?.to_owned()))
@@ -291,6 +297,7 @@ impl Api {
                 "`mainstem schema list {subject}` shows its versions"
             ));
         }
+
         let names = || subjects.iter().map(String::as_str);
         let of_topic = names().find(|known| known.strip_suffix("-value") == Some(subject));
         let step = match of_topic.or_else(|| config::policy::nearest(subject, names())) {

@@ -61,6 +61,7 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
         let name = name.strip_suffix(".sh").map_or(name.clone(), str::to_owned);
         NAMES.into_iter().find(|known| *known == name)
     };
+
     let (name, arguments) = match words {
         [program, rest @ ..] if name_of(program).is_some() => (name_of(program)?, rest),
         [_, first, rest @ ..] => (name_of(first)?, rest),
@@ -140,6 +141,7 @@ pub(crate) fn run_in_background(words: &[OsString], log: &str) -> Result<(), Fai
         .stdout(out)
         .stderr(errors);
     host::process::in_own_group(&mut command);
+
     let child = command
         .spawn()
         .map_err(|error| failed("cannot start the server".to_owned(), error))?;
@@ -206,6 +208,7 @@ mod tests {
         ] {
             assert_eq!(requested(&words(line)), expected, "{line}");
         }
+
         for line in [
             "zookeeper-server-start.sh zookeeper.properties",
             "mainstem zookeeper-shell",

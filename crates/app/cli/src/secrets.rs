@@ -66,6 +66,7 @@ impl Login<'_> {
         let has_tls = connection
             .get("security.protocol")
             .is_some_and(|it| it.to_ascii_uppercase().contains("SSL"));
+
         // The rest may be the identity of whoever runs the command.
         connection.retain(|key, _| SHARED.iter().any(|start| key.starts_with(start)));
         let quoted =
@@ -80,6 +81,7 @@ impl Login<'_> {
                 ""
             }
         );
+
         let own = [
             (
                 "security.protocol",
@@ -118,6 +120,7 @@ mod tests {
         };
         let text = login.settings(config::parse_properties(given).unwrap());
         assert!(!text.contains("hush"), "{text}");
+
         let found = config::parse_properties(&text).unwrap();
         assert_eq!(
             (

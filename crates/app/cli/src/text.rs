@@ -107,6 +107,7 @@ pub(crate) fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
     {
         return None;
     }
+
     let mut bytes = Vec::with_capacity(digits.len() * 3 / 4);
     for group in digits.chunks(4) {
         let mut bits = 0u32;
@@ -214,6 +215,7 @@ mod tests {
                 );
             }
         }
+
         for wrong in ["Z", "Zg=", "Zg===", "Z g=", "====", "Zm9v=", "Zm9v===="] {
             assert_eq!(from_base64(wrong.as_bytes()), None, "{wrong}");
         }

@@ -47,6 +47,7 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
             number
         });
     }
+
     if let Ok(timestamp) = text.parse::<Timestamp>() {
         return Ok(timestamp.as_millisecond());
     }
@@ -58,11 +59,13 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
     {
         return Ok(zoned.timestamp().as_millisecond());
     }
+
     // `-1h` means the same as `1h`.
     let ago = span(text.strip_prefix('-').unwrap_or(text));
     if let Ok(then) = ago.and_then(|ago| before(&Zoned::now(), ago)) {
         return Ok(then);
     }
+
     Err("expected a time such as 2026-11-22T10:00:00Z or 2026-11-22, milliseconds since 1970, or how long ago, \
          such as 30m, 24h, 7d or 2w"
         .to_owned())
@@ -102,6 +105,7 @@ mod tests {
                 "{text}"
             );
         }
+
         assert!(span("soon").unwrap_err().contains("7d"));
         assert!(before(&now, span("15000y").unwrap()).is_err());
     }
@@ -120,6 +124,7 @@ mod tests {
         ] {
             assert_eq!(time(text).ok(), expected, "{text}");
         }
+
         for (text, hours) in [("1h", 1), ("-1d", 24), ("2d", 48)] {
             let ago = Timestamp::now().as_millisecond() - time(text).unwrap();
             // A change of the clock moves a day by an hour.

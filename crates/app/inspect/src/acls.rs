@@ -75,6 +75,7 @@ pub async fn has_login_groups(admin: &Admin) -> Result<bool, Error> {
         )
         .await
         .only()?;
+
     let mut set = entries.iter().filter(|entry| {
         entry.sensitive
             || entry
@@ -172,6 +173,7 @@ impl Rules {
             }
             entries => entries?,
         };
+
         // Apache Kafka hides the settings of its authorizer.
         let hidden = entries
             .iter()
@@ -179,12 +181,14 @@ impl Rules {
         caveats.extend(
             hidden.map(|entry| format!("the broker hides {}, so it is taken as unset", entry.name)),
         );
+
         let value = |name| {
             entries
                 .iter()
                 .find(|entry| entry.name == name)
                 .and_then(|entry| entry.value.as_deref())
         };
+
         if let Some(class) =
             value(AUTHORIZER).filter(|class| !class.ends_with(".StandardAuthorizer"))
         {
@@ -192,8 +196,10 @@ impl Rules {
                 "the brokers use {class}, which may have other rules"
             ));
         }
+
         let allows_everyone =
             value(ALLOW_EVERYONE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+
         // No broker starts with a list that cannot be read.
         let authorizer = Authorizer::new(value(SUPER_USERS).unwrap_or_default(), allows_everyone)
             .unwrap_or_default();
@@ -234,6 +240,7 @@ impl Rules {
                 caveats,
             });
         };
+
         let address = action.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         if self.ignores_groups && action.principal.starts_with(GROUP_PREFIX) {
             return Some(Explanation {
@@ -242,6 +249,7 @@ impl Rules {
                 caveats,
             });
         }
+
         let subject = Subject {
             principal: action.principal,
             address,
@@ -260,6 +268,7 @@ impl Rules {
             resource_type,
             action.name,
         );
+
         let is_own = |principal: &str| {
             [action.principal, ANY_PRINCIPAL].contains(&principal)
                 || of_login.contains(principal)
@@ -271,12 +280,14 @@ impl Rules {
                 && acl.resource_type == resource_type
                 && acl.matches_name(action.name)
         };
+
         if action.address.is_none() && verdict != Verdict::SuperUser {
             let left_out = acls.iter().filter(depends_on_host);
             caveats.extend(
                 left_out.map(|acl| format!("the ACL `{acl}` depends on the client's address")),
             );
         }
+
         let would_change = |acl: &&Acl| {
             acl.principal.starts_with(GROUP_PREFIX)
                 && !is_own(&acl.principal)
@@ -285,6 +296,7 @@ impl Rules {
                 && acl.covers(operation)
                 && (acl.permission == Permission::Deny) == verdict.is_allowed()
         };
+
         if !matches!(verdict, Verdict::SuperUser | Verdict::DeniedBy(_)) {
             let effect = match self.ignores_groups {
                 true => "matches nobody, because these brokers have no groups",
@@ -296,6 +308,7 @@ impl Rules {
                     .map(|acl| format!("the ACL `{acl}` {effect}")),
             );
         }
+
         let (reason, decisive) = match (verdict, self.authorizer.super_group(&self.index, member)) {
             (_, Some(group)) => (format!("{group} is in {SUPER_USERS}"), group),
             (Verdict::AllowedBy(acl) | Verdict::DeniedBy(acl), None) => {
@@ -303,6 +316,7 @@ impl Rules {
             }
             _ => (verdict.to_string(), ""),
         };
+
         let reason = match decisive {
             group if kept.contains(&group) => {
                 format!("{reason}, and the cluster keeps the user in that group")
@@ -363,6 +377,7 @@ mod tests {
         else {
             panic!("{line}")
         };
+
         AclBinding {
             pattern: ResourcePattern {
                 resource_type: AclResourceType::Topic,
@@ -384,6 +399,7 @@ mod tests {
         ]
         .map(binding);
         let rules = Rules::new(&acls, Authorizer::new("User:root", false).unwrap());
+
         for (principal, address, operation, name, is_allowed, reason, caveats) in [
             (
                 "User:a",
@@ -433,6 +449,7 @@ mod tests {
                 resource_type: AclResourceType::Topic,
                 name,
             };
+
             let found = rules.explain(action).unwrap();
             assert_eq!(
                 (found.is_allowed, found.caveats.len()),

@@ -140,6 +140,7 @@ impl Search {
             };
             let mut consumer = Consumer::new(cluster, config);
             let mut scan = Scan::new(self);
+
             // Each server that ran at the start of the period has an entry shortly before it.
             let start = self.since_ms.map_or(Start::Earliest, |ms| {
                 Start::Timestamp(ms.saturating_sub(SILENCE_MS).max(0))
@@ -148,6 +149,7 @@ impl Search {
             consumer
                 .assign(&[(TopicPartition::new(TOPIC, 0), start)], End::Latest)
                 .await?;
+
             while let Some(record) = consumer.next().await? {
                 scan.add(
                     record.timestamp,

@@ -62,6 +62,7 @@ impl PartitionSelection {
                 partitions,
             });
         }
+
         let all = || {
             topic
                 .partitions
@@ -69,6 +70,7 @@ impl PartitionSelection {
                 .map(|partition| partition.index)
                 .collect()
         };
+
         let indexes: Vec<i32> = if self.partitions.is_empty() {
             all()
         } else {

@@ -152,6 +152,7 @@ impl Counter {
                 }
             }
         }
+
         let counts = self.count(cluster, &ranges, TIMEOUT).await;
         for ((group, (at, _)), count) in owners.into_iter().zip(ranges).zip(counts) {
             lags[group].insert(at, count);
@@ -177,6 +178,7 @@ impl Counter {
             },
             Instant::now(),
         );
+
         let _ = tokio::time::timeout(timeout, Box::pin(self.read(cluster))).await;
         let empty = Count {
             records: 0,
@@ -207,6 +209,7 @@ impl Counter {
                 }
             }
         }
+
         for ((at, ..), tally) in &earlier {
             let overlaps = self
                 .dense
@@ -216,6 +219,7 @@ impl Counter {
                 self.dense.remove(at);
             }
         }
+
         self.dense
             .retain(|_, (found, _)| now < *found + DENSE_LIFETIME);
         for (at, range) in ranges.iter().filter(|(_, range)| !range.is_empty()) {
@@ -265,6 +269,7 @@ impl Counter {
                 .filter(|_| starts.contains_key(at))
                 .unwrap_or(tally.next);
         }
+
         let mut budget = MAX_CALL_BYTES;
         loop {
             let mut round = BTreeMap::new();
@@ -314,12 +319,14 @@ async fn read_round(
         allow_auto_create_topics: false,
         ..consumer::Config::default()
     };
+
     let mut consumer = Consumer::new(cluster, config);
     let starts: Vec<_> = open
         .iter()
         .map(|(at, tally)| (at.clone(), Start::Offset(tally.next)))
         .collect();
     consumer.assign(&starts, End::Latest).await?;
+
     let mut failures = 0;
     while !open.is_empty() && *budget > 0 {
         match consumer.poll(POLL_TIMEOUT).await {
@@ -338,6 +345,7 @@ async fn read_round(
             Ok(None) => {}
             Err(_) => failures += 1,
         }
+
         let is_over = consumer.is_finished() || failures > starts.len();
         open.retain(|at, tally| {
             tally.advance(
@@ -496,6 +504,7 @@ mod tests {
             bytes: DENSE_BYTES,
             ..Tally::new(range, None, now)
         };
+
         for (earlier, next_range, is_read) in [
             (vec![read(100..200, 100)], 0..200, true),
             (vec![read(0..300, 250), read(100..200, 100)], 300..400, true),

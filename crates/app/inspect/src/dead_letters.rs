@@ -208,11 +208,13 @@ impl Replay {
                     stored.begin(Scope::Queue, stored.offset()..end);
                 }
             }
+
             if !options.from_beginning {
                 stored.resolve(&at, options.in_doubt)?;
             }
             progress.insert(at, stored);
         }
+
         Ok(Self {
             cluster: cluster.clone(),
             admin,
@@ -276,6 +278,7 @@ impl Replay {
                 End::Latest,
             )
             .await?;
+
         // The committed offset stays before the first record that is left for another connector.
         let mut first_left = i64::MAX;
         loop {
@@ -285,6 +288,7 @@ impl Replay {
             {
                 batch.push(record);
             }
+
             let Some((first, last)) = batch.first().zip(batch.last()) else {
                 return Ok(());
             };
@@ -294,6 +298,7 @@ impl Replay {
                 // The committed offset is beyond the end, so it belongs to another log.
                 progress = Progress::default();
             }
+
             batch.retain(|record| {
                 let wanted = self.connector.as_deref();
                 let connector = connector_of(record);
@@ -306,6 +311,7 @@ impl Replay {
                 }
                 is_wanted && (is_new || self.options.from_beginning)
             });
+
             let Routing { records, obstacle } = self.route(&batch).await?;
             let end = obstacle.map_or(last + 1, |(offset, _)| offset);
             progress.advance(first.min(first_left));
@@ -319,6 +325,7 @@ impl Replay {
                 self.commit(at, &progress).await?;
                 self.send(&records).await?;
             }
+
             progress.finish();
             progress.advance(end.min(first_left));
             self.commit(at, &progress).await?;
@@ -355,12 +362,14 @@ impl Replay {
                     });
                 }
             };
+
             let count = self.partition_count(&destination.topic).await?;
             destination.partition = destination
                 .partition
                 .filter(|partition| (*partition as usize) < count);
             records.push((destination, record));
         }
+
         Ok(Routing {
             records,
             obstacle: None,
@@ -388,6 +397,7 @@ impl Replay {
         };
         let mut deliveries = Vec::with_capacity(routed.len());
         let to_send = if self.options.dry_run { &[] } else { routed };
+
         for (Destination { topic, partition }, record) in to_send {
             let headers = record.headers.iter().filter(|header| is_kept(&header.key));
             let headers: Vec<_> = headers
@@ -406,6 +416,7 @@ impl Replay {
             };
             deliveries.push(self.producer.send(copy).await?);
         }
+
         for delivery in deliveries {
             delivery.wait().await?;
         }
@@ -500,6 +511,7 @@ mod tests {
             })
         };
         let topic = ("topic", "orders");
+
         for (headers, expected) in [
             (
                 &[
@@ -534,6 +546,7 @@ mod tests {
         ] {
             assert_eq!(origin(&record(headers)), expected, "{headers:?}");
         }
+
         let mut truncated = record(&[topic, ("offset", "7")]);
         truncated.headers.push(ConsumedHeader {
             key: TRUNCATED_HEADER.into(),
@@ -549,6 +562,7 @@ mod tests {
         wire.create("dlq", 1);
         wire.create("out", 1);
         wire.append("dlq", 0, &["a", "b", "c"]);
+
         let cluster = Cluster::connect(broker.address().to_string().as_str())
             .await
             .unwrap();
@@ -563,6 +577,7 @@ mod tests {
             .await
             .only()
             .unwrap();
+
         let prepare = |in_doubt| {
             let options = Options {
                 queue: "dlq".to_owned(),

@@ -26,6 +26,7 @@ pub struct Group {
 pub async fn describe(admin: &Admin, group_id: &str) -> Result<Group, Error> {
     let ids = [group_id.to_owned()];
     let options = DescribeGroupsOptions::default();
+
     // Brokers before Kafka 4.0 describe a missing group as `Dead`.
     let exists = |group: &GroupDescription| group.state != GroupState::Dead;
     if let Some(description) = found(admin.describe_group(group_id).await)?.filter(exists) {
@@ -34,6 +35,7 @@ pub async fn describe(admin: &Admin, group_id: &str) -> Result<Group, Error> {
             streams: None,
         });
     }
+
     if let Some(description) =
         found(admin.describe_share_groups(&ids, options).await.only())?.filter(exists)
     {
@@ -42,6 +44,7 @@ pub async fn describe(admin: &Admin, group_id: &str) -> Result<Group, Error> {
             streams: None,
         });
     }
+
     match found(admin.describe_streams_groups(&ids, options).await.only())? {
         Some(streams) if streams.state != GroupState::Dead => Ok(Group {
             description: common_parts(&streams),
@@ -223,6 +226,7 @@ pub async fn positions_of_all(
         };
         requested.push(OffsetsOf::from(group.group_id.as_str()));
     }
+
     let (shared, committed) = tokio::join!(
         Box::pin(admin.list_share_group_offsets(&sharing)),
         Box::pin(admin.list_group_offsets(&committing, false))
@@ -231,6 +235,7 @@ pub async fn positions_of_all(
         .into_iter()
         .map(|(id, offsets)| (id, offsets.and_then(share_positions)))
         .collect_map();
+
     for (id, offsets) in committed {
         let found = offsets.and_then(|mut offsets| match offsets.failed.pop() {
             Some((_, error)) => Err(error),
@@ -238,6 +243,7 @@ pub async fn positions_of_all(
         });
         fetched.insert(id, found);
     }
+
     let mut all = Vec::new();
     for group in groups {
         let found = match fetched.remove(&group.group_id) {
@@ -269,6 +275,7 @@ mod tests {
             state_changelog_topics: Vec::new(),
             repartition_source_topics: vec![repartitioned.clone()],
         };
+
         let found = partitions_of_tasks(
             &[("1".to_owned(), vec![2])].into(),
             &[subtopology("0"), subtopology("1")],
@@ -307,6 +314,7 @@ mod tests {
             .await
             .unwrap();
         let admin = Admin::new(&cluster);
+
         // The first call repeats requests until the coordinator has loaded.
         positions_of_all(&admin, groups.clone()).await;
         let (sender, requests) = std::sync::mpsc::channel();

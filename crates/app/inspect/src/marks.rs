@@ -46,6 +46,7 @@ pub async fn marks(admin: &Admin, brokers: &[NodeId]) -> BTreeMap<NodeId, Mark> 
         ..DescribeConfigsOptions::default()
     };
     let mut marks = BTreeMap::new();
+
     for id in brokers {
         let resources = [Resource::Broker(id.to_string())];
         let described = tokio::time::timeout(

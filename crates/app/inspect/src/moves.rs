@@ -185,10 +185,12 @@ impl Proposal {
         };
         (goal.allow_fewer_racks, goal.min_free) =
             (options.allow_fewer_racks, options.limits.min_free);
+
         let cluster = observer.cluster().await?;
         if let Operation::LeaveMaintenance(node) = operation {
             goal.restore = maintenance::former_orders(&cluster, node);
         }
+
         let controllers = match operation {
             Operation::Balance | Operation::BalanceLeaders | Operation::Replicate(..) => {
                 BTreeSet::new()
@@ -196,6 +198,7 @@ impl Proposal {
             _ => observer.voters(&cluster).await?.into_keys().collect_set(),
         };
         check(&operation, &cluster, &controllers)?;
+
         let plan = feasible_plan(&cluster, &goal)?;
         Ok(Self {
             observer,
@@ -242,6 +245,7 @@ impl Proposal {
             plan,
             ..
         } = self;
+
         let mut runner = runner::Runner::new(observer, goal, options, listener);
         match operation {
             Operation::Decommission(_) => decommission::run(&mut runner, &cluster, plan).await?,

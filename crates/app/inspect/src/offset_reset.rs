@@ -147,10 +147,12 @@ impl Plan {
                 }
                 positions => positions?,
             };
+
         // An application of Streams would process the records in its repartition topics twice, or skip them.
         if selections.is_empty() && !matches!(target, Target::Each(_)) {
             current.retain(|at, _| role_of(group, &at.topic, true) != Some(Role::Repartition));
         }
+
         let offsets = new_offsets(
             &fetch_offsets(admin, &current, selections, target).await?,
             target,
@@ -158,6 +160,7 @@ impl Plan {
         if offsets.is_empty() {
             return Err(Error::NoOffsets(group.to_owned()));
         }
+
         Ok(Self {
             group: group.to_owned(),
             is_share_group,
@@ -230,6 +233,7 @@ fn new_offsets(
             Target::Shift(count) => known.current?.saturating_add(*count),
             Target::Each(offsets) => *offsets.get(at)?,
         };
+
         let new_offset = wanted.max(known.earliest).min(known.latest);
         Some(NewOffset {
             topic: at.topic.to_string(),
@@ -274,12 +278,14 @@ async fn fetch_offsets(
     for selection in selections {
         wanted.extend(selection.resolve(admin).await?);
     }
+
     if selections.is_empty() {
         match target {
             Target::Each(offsets) => wanted.extend(offsets.keys().cloned()),
             _ => wanted.extend(committed.keys().cloned()),
         }
     }
+
     let mut offsets: BTreeMap<TopicPartition, PartitionOffsets> = BTreeMap::new();
     for at in &wanted {
         let current = committed.get(at).map(|committed| committed.offset);
@@ -291,6 +297,7 @@ async fn fetch_offsets(
             },
         );
     }
+
     let time = match target {
         Target::Time(ms) => Some(OffsetSpec::Timestamp(*ms)),
         _ => None,
@@ -350,6 +357,7 @@ fn offset_of(line: &str) -> Option<(String, i32, i64)> {
             object["offset"].as_i64()?,
         ));
     }
+
     let cells: Vec<&str> = line
         .split(',')
         .map(|cell| cell.trim().trim_matches('"'))
@@ -357,6 +365,7 @@ fn offset_of(line: &str) -> Option<(String, i32, i64)> {
     let [topic, partition, offset] = cells.as_slice() else {
         return None;
     };
+
     Some((
         (*topic).to_owned(),
         partition.parse().ok()?,
@@ -392,6 +401,7 @@ mod tests {
                 },
             ),
         ]);
+
         for (target, expected) in [
             (
                 Target::Earliest,

@@ -113,12 +113,14 @@ impl Application {
             members: Vec::new(),
             topics: Vec::new(),
         };
+
         let committed = committed_offsets(admin, id).await?;
         let mut read: BTreeSet<String> = committed
             .keys()
             .map(|at| at.topic.to_string())
             .collect_set();
         let mut declared = BTreeMap::new();
+
         match groups
             .iter()
             .find(|group| group.group_id == id)
@@ -136,6 +138,7 @@ impl Application {
             }
             Some(_) => application.add_classic_group(admin, &mut read).await?,
         }
+
         let group_ids: Vec<&str> = groups.iter().map(|group| group.group_id.as_str()).collect();
         let mut used: Vec<(Role, Arc<Topic>)> = Vec::new();
         for topic in admin.list_topics().await? {
@@ -143,6 +146,7 @@ impl Application {
             let role = declared.get(&*topic.name).copied().or_else(by_name);
             used.extend(role.map(|role| (role, topic)));
         }
+
         used.cold_sort_by(|a, b| (a.0, &a.1.name).cmp(&(b.0, &b.1.name)));
         let consumed = || {
             used.iter()
@@ -151,6 +155,7 @@ impl Application {
         };
         let starts = list_offsets(admin, consumed(), OffsetSpec::Earliest).await;
         let ends = list_offsets(admin, consumed(), OffsetSpec::Latest).await;
+
         for (role, topic) in &used {
             let lag = |at: TopicPartition| {
                 let position = committed
@@ -159,6 +164,7 @@ impl Application {
                     .max(*starts.get(&at)?);
                 Some((ends.get(&at)? - position).max(0))
             };
+
             let is_certain = read.contains(&*topic.name) || declared.contains_key(&*topic.name);
             let other = other_owner(id, &topic.name, &group_ids).filter(|_| !is_certain);
             application.topics.push(ApplicationTopic {
@@ -186,6 +192,7 @@ impl Application {
         if group.state == GroupState::Dead {
             return Ok(());
         }
+
         (self.protocol, self.state) = (Some(group.group_type.word()), Some(group.state.word()));
         for member in group.members {
             read.extend(member.assignment.iter().map(|at| at.topic.to_string()));
@@ -215,6 +222,7 @@ impl Application {
                 .collect()
         };
         (self.protocol, self.state) = (Some(GroupType::Streams.word()), Some(group.state.word()));
+
         for member in group.members {
             self.members.push(Member {
                 member: member.member_id,
@@ -230,6 +238,7 @@ impl Application {
                 ),
             });
         }
+
         let parts = group
             .topology
             .and_then(|topology| topology.subtopologies)
@@ -247,6 +256,7 @@ impl Application {
                     .map(|topic| (topic.name.clone(), Role::Repartition)),
             );
         }
+
         // The input of a table can also be its changelog, and must never be deleted.
         roles.extend(
             parts
@@ -343,6 +353,7 @@ impl Reset {
                 members,
             });
         }
+
         let is_input = |topic: &String| {
             options
                 .inputs
@@ -356,6 +367,7 @@ impl Reset {
                 .filter(|it| it.role != Role::Input && !is_input(&it.topic))
         };
         let mut deletions = options.internal_topics.clone();
+
         if let Some(topic) = deletions
             .iter()
             .find(|name| !internal().any(|it| it.topic == **name))
@@ -365,6 +377,7 @@ impl Reset {
                 topic: topic.clone(),
             });
         }
+
         if deletions.is_empty() {
             deletions.extend(
                 internal()
@@ -372,6 +385,7 @@ impl Reset {
                     .map(|it| it.topic.clone()),
             );
         }
+
         let mut offsets = Vec::new();
         for (topics, target) in options
             .inputs
@@ -385,6 +399,7 @@ impl Reset {
             let selections: Vec<PartitionSelection> = topics.iter().map(whole).collect();
             offsets.push(Plan::compute(admin, &id, &selections, target).await?);
         }
+
         let is_streams_group = application.protocol == Some(GroupType::Streams.word());
         let kept = application
             .topics
@@ -439,6 +454,7 @@ impl Reset {
                 .await
                 .all::<Vec<_>>()?;
         }
+
         for plan in &self.offsets {
             plan.execute(admin).await?;
         }
@@ -463,6 +479,7 @@ impl Reset {
                 .await?;
             removed.into_iter().map(|(_, result)| result).collect()
         };
+
         // A session can end by itself meanwhile.
         let mut errors = results.into_iter().filter_map(Result::err);
         errors

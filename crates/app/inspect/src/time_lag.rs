@@ -45,6 +45,7 @@ async fn read_ages(
     if consumer.assign(&starts, End::Latest).await.is_err() {
         return;
     }
+
     let mut waiting = offsets.clone();
     let mut failures = 0;
     while !waiting.is_empty() && !consumer.is_finished() && failures < offsets.len() {
@@ -63,6 +64,7 @@ async fn read_ages(
             Err(_) => failures += 1,
         }
     }
+
     // Only markers of transactions are left in these.
     if failures == 0 {
         ages.extend(waiting.into_keys().map(|at| (at, 0)));

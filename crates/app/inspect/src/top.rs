@@ -99,12 +99,14 @@ impl Sampler {
                 );
             }
         }
+
         // The ends come last. Otherwise a busy group would appear to be beyond them.
         let mut committed = Vec::new();
         let listed = admin.list_groups(&GroupFilter::default()).await?.found;
         for (listed, positions) in groups::positions_of_all(&admin, listed).await {
             committed.extend(positions.map(|positions| (listed, positions)));
         }
+
         let at = Instant::now();
         let listed = admin
             .list_offsets(&partitions, IsolationLevel::ReadUncommitted)
@@ -116,6 +118,7 @@ impl Sampler {
         let mut groups = Vec::new();
         let mut ranges = Vec::new();
         let mut readers = Vec::new();
+
         for (listed, positions) in committed {
             let mut total = None;
             for (at, position) in positions {
@@ -132,16 +135,19 @@ impl Sampler {
                 }
                 total = Some(groups::add_lags(total.unwrap_or(0), lag));
             }
+
             groups.push(Group {
                 name: listed.group_id,
                 state: listed.state,
                 lag: total,
             });
         }
+
         let previous = std::mem::replace(&mut self.ends, ends.clone()).into_iter();
         let previous = previous.filter(|(at, _)| !crate::topics::is_platform_topic(&at.topic));
         ranges
             .extend(previous.filter_map(|(at, start)| ends.get(&at).map(|end| (at, start..*end))));
+
         let mut new_records = NewRecords::new();
         for (index, count) in self
             .counter
@@ -158,6 +164,7 @@ impl Sampler {
             };
             *total = groups::add_lags(*total, count.records);
         }
+
         let metadata = cluster.metadata();
         let brokers = metadata.brokers.values().map(|broker| {
             let led = topics
@@ -170,6 +177,7 @@ impl Sampler {
                 leader_count: led.count(),
             }
         });
+
         let summaries = topics.iter().map(|topic| Topic {
             name: topic.name.to_string(),
             partitions: topic.partitions.len(),
@@ -184,6 +192,7 @@ impl Sampler {
                 .map(|(_, end)| end)
                 .sum(),
         });
+
         let sample = Sample {
             at,
             cluster_id: metadata.cluster_id.clone().unwrap_or_default(),
@@ -289,6 +298,7 @@ impl Monitor {
                 rate: self.per_second(appended),
             });
         }
+
         rates.cold_sort_by(|a, b| match order {
             Order::Name => a.topic.name.cmp(&b.topic.name),
             Order::Busiest => b
@@ -316,6 +326,7 @@ impl Monitor {
                 lag_rate: self.per_second(change),
             });
         }
+
         rates.cold_sort_by(|a, b| match order {
             Order::Name => a.group.name.cmp(&b.group.name),
             Order::Busiest => b
@@ -381,12 +392,14 @@ mod tests {
             &[("a", 100), ("b", 100), ("recreated", 9)],
             &[("x", Some(50)), ("y", Some(10))],
         ));
+
         let ends = [("a", 110), ("b", 140), ("new", 7), ("recreated", 0)];
         monitor.update(sample(
             start + Duration::from_secs(2),
             &ends,
             &[("w", None), ("x", Some(20)), ("y", Some(30))],
         ));
+
         let topics = |order| {
             monitor
                 .topics(order)
@@ -399,6 +412,7 @@ mod tests {
             [("b", 20.0), ("a", 5.0), ("new", 0.0), ("recreated", 0.0)]
         );
         assert_eq!(topics(Order::Name)[0], ("a", 5.0));
+
         let groups: Vec<_> = monitor
             .groups(Order::Busiest)
             .iter()

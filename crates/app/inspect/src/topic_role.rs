@@ -34,6 +34,7 @@ pub(crate) fn role_of(application: &str, topic: &str, is_read: bool) -> Option<R
     else {
         return input;
     };
+
     let is_of_foreign_key_join = name.strip_suffix("-topic").is_some_and(|name| {
         let name = name
             .trim_end_matches(|c: char| c.is_ascii_digit())
@@ -41,6 +42,7 @@ pub(crate) fn role_of(application: &str, topic: &str, is_read: bool) -> Option<R
             .to_ascii_lowercase();
         name.ends_with("-subscription-registration") || name.ends_with("-subscription-response")
     });
+
     if name.ends_with("-repartition") || is_of_foreign_key_join {
         return Some(Role::Repartition);
     }

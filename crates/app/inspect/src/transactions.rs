@@ -56,6 +56,7 @@ pub async fn open(
             last_timestamp_ms: state.last_timestamp_ms,
         })
     };
+
     let all = producers
         .iter()
         .flat_map(|(at, states)| states.iter().map(move |state| (at, state)));
@@ -76,6 +77,7 @@ pub async fn hanging(
         open.last_timestamp_ms
             .is_none_or(|written| written <= before_ms)
     });
+
     let owners = transactional_ids(admin, &suspects).await?;
     suspects.retain(|open| !owners.contains_key(&(open.producer_id, open.at())));
     let partitions: BTreeSet<TopicPartition> =
@@ -107,6 +109,7 @@ async fn transactional_ids(
     if producer_ids.is_empty() {
         return Ok(BTreeMap::new());
     }
+
     check_coordinators(admin).await?;
     let filter = TransactionFilter {
         producer_ids: Vec::from_iter(producer_ids),
@@ -118,6 +121,7 @@ async fn transactional_ids(
         .map(|listing| listing.transactional_id)
         .collect();
     let mut owners = BTreeMap::new();
+
     for (id, described) in admin.describe_transactions(&ids).await {
         match described {
             Ok(found) => {

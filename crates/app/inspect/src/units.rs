@@ -62,6 +62,7 @@ mod tests {
         ] {
             assert_eq!(expand(key, value), expected);
         }
+
         for value in [
             "-1",
             "1000",

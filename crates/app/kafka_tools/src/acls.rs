@@ -133,6 +133,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             remove(&admin, acls, args.has("force")).await
         }
     });
+
     if let Err(Stop::Failed(message)) = outcome {
         writeln!(
             ForPeople::stdout(),
@@ -151,6 +152,7 @@ fn check(args: &Arguments) -> Outcome {
             Ok(())
         }
     };
+
     let addresses = args.count(&["bootstrap-server", "bootstrap-controller"]);
     refuse_if(
         addresses > 1,
@@ -175,6 +177,7 @@ fn check(args: &Arguments) -> Outcome {
             "deny-principal",
         ],
     )?;
+
     for role in ["producer", "consumer"] {
         args.forbid(role, &["operation", "deny-principal", "deny-host"])?;
     }
@@ -218,6 +221,7 @@ fn resources(args: &Arguments) -> Result<BTreeSet<ResourcePattern>, Stop> {
             pattern_type,
         }));
     }
+
     if pattern_type == PatternType::Literal && args.count(&["cluster", "idempotent"]) > 0 {
         let resource_type = AclResourceType::Cluster;
         let name = CLUSTER_NAME.to_owned();
@@ -250,6 +254,7 @@ fn operations(args: &Arguments, resource_type: AclResourceType) -> Vec<AclOperat
             .collect();
         return if named.is_empty() { vec![All] } else { named };
     }
+
     let roles: [(&str, Type, &[AclOperation]); 5] = [
         ("producer", Type::Topic, &[Write, Describe, Create]),
         ("producer", Type::TransactionalId, &[Write, Describe]),
@@ -257,6 +262,7 @@ fn operations(args: &Arguments, resource_type: AclResourceType) -> Vec<AclOperat
         ("consumer", Type::Topic, &[Read, Describe]),
         ("consumer", Type::Group, &[Read]),
     ];
+
     let chosen = roles
         .iter()
         .filter(|(role, of, _)| args.has(role) && *of == resource_type);
@@ -273,6 +279,7 @@ fn acls(args: &Arguments) -> Result<AclsByResource, Stop> {
             "A '--resource-pattern-type' value of '{pattern_type}' is not valid when adding acls."
         )));
     }
+
     let resources = resources(args)?;
     if resources.is_empty() {
         return Err(args.usage_error(
@@ -280,6 +287,7 @@ fn acls(args: &Arguments) -> Result<AclsByResource, Stop> {
              --delegation-token <Delegation Token ID>",
         ));
     }
+
     let mut entries = Vec::new();
     for (permission, of_principals, of_hosts) in [
         (AclPermission::Allow, "allow-principal", "allow-host"),
@@ -298,12 +306,14 @@ fn acls(args: &Arguments) -> Result<AclsByResource, Stop> {
             );
         }
     }
+
     let mut all = AclsByResource::new();
     for pattern in resources {
         let operations = operations(args, pattern.resource_type);
         if operations.is_empty() {
             continue;
         }
+
         let acls = all.entry(pattern.clone()).or_default();
         for operation in operations {
             if !entries.is_empty() {
@@ -323,6 +333,7 @@ fn acls(args: &Arguments) -> Result<AclsByResource, Stop> {
             );
         }
     }
+
     if args.has("add") && entries.is_empty() {
         return Err(args.usage_error(
             "You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.",
@@ -377,6 +388,7 @@ async fn add(admin: &Admin, all: AclsByResource) -> Outcome {
         for acl in acls.intersection(&existing) {
             writeln!(out, "Acl (pattern={pattern}, entry={acl}) already exists.")?;
         }
+
         let new: Vec<_> = acls.difference(&existing).cloned().collect();
         if !new.is_empty() {
             writeln!(
@@ -408,6 +420,7 @@ async fn remove(admin: &Admin, all: AclsByResource, is_forced: bool) -> Outcome 
             );
             (question, acls.iter().map(AclFilter::from).collect())
         };
+
         if !is_forced && !is_confirmed(&question)? {
             continue;
         }
@@ -444,6 +457,7 @@ async fn list(args: &Arguments) -> Outcome {
     if filters.is_empty() {
         filters.push(AclFilter::any());
     }
+
     let mut found = AclsByResource::new();
     for filter in &filters {
         for acl in admin
@@ -454,10 +468,12 @@ async fn list(args: &Arguments) -> Outcome {
             found.entry(acl.pattern.clone()).or_default().insert(acl);
         }
     }
+
     let out = &mut ForPeople::stdout();
     if principals.is_empty() {
         print(out, &found, None)?;
     }
+
     for principal in &principals {
         writeln!(out, "ACLs for principal `{principal}`")?;
         print(out, &found, Some(principal))?;

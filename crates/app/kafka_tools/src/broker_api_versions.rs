@@ -27,6 +27,7 @@ pub(super) async fn show(admin: &Admin) -> Outcome {
         .await?
         .brokers;
     nodes.cold_sort_by_key(|node| node.id);
+
     let out = &mut ForPeople::stdout();
     for node in nodes {
         let rack = java_or("null", node.rack.as_deref());

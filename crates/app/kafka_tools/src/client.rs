@@ -91,6 +91,7 @@ pub(super) async fn admin(args: &Arguments) -> Result<Admin, Stop> {
             ));
         }
     };
+
     let mut pairs = read_properties(args.get("command-config")?)?;
     pairs.remove("bootstrap.servers");
     pairs.remove("bootstrap.controllers");
@@ -113,12 +114,14 @@ pub(super) fn check_servers(args: &Arguments) -> Outcome {
     if servers.trim().is_empty() {
         return Err(args.usage_error("Error while validating the bootstrap address\n"));
     }
+
     let has_port = |server: &str| {
         server
             .rsplit_once(':')
             .is_some_and(|(_, port)| port.bytes().all(|b| b.is_ascii_digit()) && !port.is_empty())
     };
     let servers = split(servers, ',');
+
     match !servers.is_empty() && servers.into_iter().all(has_port) {
         true => Ok(()),
         false => {

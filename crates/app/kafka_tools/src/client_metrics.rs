@@ -68,18 +68,21 @@ fn check(args: &Arguments) -> Outcome {
             "Command must include exactly one action: --alter, --delete, --describe or --list.",
         ));
     }
+
     if !args.has("bootstrap-server") {
         return Err(Stop::failed("--bootstrap-server must be specified."));
     }
     for action in ["delete", "describe", "list"] {
         args.forbid(action, &["generate-name", "interval", "match", "metrics"])?;
     }
+
     args.forbid("list", &["name"])?;
     if args.has("alter") && args.count(&["name", "generate-name"]) != 1 {
         return Err(Stop::failed(
             "One of --name or --generate-name must be specified with --alter.",
         ));
     }
+
     if args
         .get("interval")?
         .is_some_and(|text| !text.is_empty() && text.parse::<i32>().is_err())
@@ -88,6 +91,7 @@ fn check(args: &Arguments) -> Outcome {
             "Invalid interval value. Enter an integer, or leave empty to reset.",
         ));
     }
+
     if args.has("delete") && !args.has("name") {
         return Err(Stop::failed(
             "A client metrics resource name must be specified with --delete.",
@@ -104,6 +108,7 @@ async fn act(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcome {
     if args.has("describe") {
         return describe(out, admin, name).await;
     }
+
     let name = name.map_or_else(
         || ::storage::DirectoryId::random().to_string(),
         str::to_owned,
@@ -135,6 +140,7 @@ async fn act(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcome {
                 .collect(),
         )
     };
+
     let altered = admin
         .alter_configs(&[(Resource::ClientMetrics(name.clone()), changes)], false)
         .await;
@@ -155,6 +161,7 @@ async fn describe(out: &mut impl Write, admin: &Admin, wanted: Option<&str>) -> 
             )?;
         }
     }
+
     for name in names {
         writeln!(out, "Client metrics configs for {name} are:")?;
         let mut entries = entries(admin, &name).await?;

@@ -82,6 +82,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             "--config and --command-config cannot be specified together.",
         ));
     }
+
     for (name, _) in &mut args.found {
         if *name == "config" {
             tell!(
@@ -91,11 +92,13 @@ pub(super) fn run(words: &[String]) -> Outcome {
             *name = "command-config";
         }
     }
+
     if args.has("include-fenced-brokers") && args.has("bootstrap-controller") {
         return Err(Stop::failed(
             "The option --include-fenced-brokers is only supported with --bootstrap-server option",
         ));
     }
+
     super::block_on(async {
         let admin = client::admin(&args).await?;
         match command {
@@ -188,6 +191,7 @@ fn print(out: &mut impl Write, nodes: &[ClusterNode], is_controllers: bool) -> i
         writeln!(out, "{endpoint:15}")
     };
     row("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE")?;
+
     for node in nodes {
         let state = if node.fenced { "fenced" } else { "unfenced" };
         let endpoint = if is_controllers {

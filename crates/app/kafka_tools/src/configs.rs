@@ -116,6 +116,7 @@ impl Entities {
             .filter(|(name, _)| matches!(*name, "entity-name" | "entity-default"))
             .map(|(_, value)| value.clone().unwrap_or_default())
             .collect();
+
         for (flag, kind) in FLAGS
             .iter()
             .chain(DEFAULT_FLAGS)
@@ -178,6 +179,7 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
             args.usage_error("Command must include exactly one action: --describe, --alter")
         );
     }
+
     args.forbid("describe", &["alter", "add-config", "delete-config"])?;
     let entities = Entities::of(args)?;
     let fail = |message: String| Err(Stop::Failed(message));
@@ -186,17 +188,20 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
         .iter()
         .filter(|kind| entities.types.iter().filter(|other| other == kind).count() > 1)
         .collect_set();
+
     if !twice.is_empty() {
         return fail(format!(
             "Duplicate entity type(s) specified: {}",
             join(twice, ",")
         ));
     }
+
     if args.count(&["bootstrap-server", "bootstrap-controller"]) == 0 {
         return fail(
             "Either --bootstrap-server or --bootstrap-controller must be specified.".to_owned(),
         );
     }
+
     if let Some(unknown) = entities
         .types
         .iter()
@@ -208,6 +213,7 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
             TYPES.join(", ")
         ));
     }
+
     if entities.types.is_empty() {
         return fail("At least one entity type must be specified".to_owned());
     }
@@ -218,6 +224,7 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
             "Only 'users' and 'clients' entity types may be specified together".to_owned(),
         );
     }
+
     let has_flags = FLAGS
         .iter()
         .chain(DEFAULT_FLAGS)
@@ -228,11 +235,13 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
                 .to_owned(),
         );
     }
+
     if args.count(&["bootstrap-server", "bootstrap-controller"]) > 1 {
         return fail(
             "Only one of --bootstrap-server or --bootstrap-controller can be specified".to_owned(),
         );
     }
+
     check_names(args, &entities)?;
     if args.has("alter") {
         check_alter(args, &entities)?;
@@ -247,12 +256,14 @@ fn check_names(args: &Arguments, entities: &Entities) -> Outcome {
     if are_ids || entities.has("ips") {
         args.get("entity-name")?;
     }
+
     if let Some(name) = named().find(|name| are_ids && name.parse::<i32>().is_err()) {
         return Err(Stop::Failed(format!(
             "The entity name for {} must be a valid integer broker id, but it is: {name}",
             entities.kind()
         )));
     }
+
     let has_address = |name: &str| {
         (name, 0)
             .to_socket_addrs()
@@ -263,6 +274,7 @@ fn check_names(args: &Arguments, entities: &Entities) -> Outcome {
             "The entity name for ips must be a valid IP or resolvable host, but it is: {name}"
         )));
     }
+
     if args.has("describe") {
         if !entities.is_quota() && !entities.has("brokers") && args.has("entity-default") {
             return Err(Stop::Failed(format!(
@@ -292,16 +304,19 @@ fn check_alter(args: &Arguments, entities: &Entities) -> Outcome {
             "An entity name must be specified with --alter of {kinds}"
         )));
     }
+
     if args.count(&["add-config", "add-config-file"]) > 1 {
         return Err(Stop::failed(
             "Only one of --add-config or --add-config-file must be specified",
         ));
     }
+
     if args.count(&["add-config", "add-config-file", "delete-config"]) == 0 {
         return Err(Stop::failed(
             "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
         ));
     }
+
     if entities.types.len() != entities.names.len() {
         return Err(Stop::failed(
             "An entity name must be specified for every entity type",
@@ -323,6 +338,7 @@ fn parse_added(text: &str) -> Result<BTreeMap<String, String>, Stop> {
             }
         }
     }
+
     let mut added = BTreeMap::new();
     for part in parts {
         let outside = part.split('[').next().unwrap_or_default();
@@ -446,6 +462,7 @@ async fn alter_resource(
             )));
         }
     }
+
     let mut changes: Vec<ConfigChange> = deleted.into_iter().map(ConfigChange::Delete).collect();
     changes.extend(
         added
@@ -536,6 +553,7 @@ async fn describe_resources(args: &Arguments, admin: &Admin, entities: &Entities
             vec![name.clone()]
         }
     };
+
     for name in names {
         if name.is_empty() {
             writeln!(out, "Default configs for {kind} in the cluster are:")?;
@@ -626,6 +644,7 @@ async fn describe_quotas(admin: &Admin, entities: &Entities) -> Outcome {
             "More entity names specified than entity types",
         ));
     }
+
     let out = &mut ForPeople::stdout();
     for (entity, quotas) in admin.describe_quotas(&filter(entities)).await? {
         let types = [
@@ -649,6 +668,7 @@ async fn describe_quotas(admin: &Admin, entities: &Entities) -> Outcome {
             join(values, ", ")
         )?;
     }
+
     if entities.has("users")
         && !entities.has("clients")
         && !entities.names.iter().any(String::is_empty)
@@ -673,6 +693,7 @@ async fn describe_scram(out: &mut impl Write, admin: &Admin, users: &[String]) -
             .into_iter()
             .collect()
     };
+
     for (user, answer) in described {
         match answer {
             Ok(credentials) => {
@@ -731,10 +752,12 @@ async fn alter_quotas(
             "Only {what} can be {verb} for '{kind}' using --bootstrap-server. Unexpected config names: {list}"
         ))
     };
+
     let unknown_added = unknown(&mut added.keys());
     if !unknown_added.is_empty() {
         return Err(wrong("added", unknown_added));
     }
+
     let unknown_deleted = unknown(&mut deleted.iter());
     if !unknown_deleted.is_empty() {
         return Err(wrong(
@@ -746,6 +769,7 @@ async fn alter_quotas(
             unknown_deleted,
         ));
     }
+
     let keys = || added.keys().chain(&deleted);
     if keys().any(|key| is_scram(key)) {
         if entities.names.iter().any(String::is_empty) {
@@ -762,6 +786,7 @@ async fn alter_quotas(
         }
         return alter_scram(admin, &entities.names[0], added, deleted).await;
     }
+
     let entity = QuotaEntity(
         entities
             .types
@@ -775,6 +800,7 @@ async fn alter_quotas(
             })
             .collect_map(),
     );
+
     let now = admin
         .describe_quotas(&filter(entities))
         .await?
@@ -784,12 +810,14 @@ async fn alter_quotas(
         .iter()
         .filter(|key| !now.contains_key(*key))
         .collect();
+
     if !absent.is_empty() {
         return Err(Stop::Failed(format!(
             "Invalid config(s): {}",
             join(absent, ",")
         )));
     }
+
     let mut changes: BTreeMap<String, Option<f64>> =
         deleted.into_iter().map(|key| (key, None)).collect_map();
     for (key, text) in added {
@@ -800,6 +828,7 @@ async fn alter_quotas(
         })?;
         changes.insert(key, Some(value));
     }
+
     admin
         .alter_quotas(&BTreeMap::from([(entity, changes)]), false)
         .await
@@ -820,6 +849,7 @@ fn parse_password(mechanism: &str, text: &str) -> Result<(u32, String), Stop> {
         -1 => MIN_ITERATIONS,
         other => other,
     };
+
     match u32::try_from(iterations) {
         Ok(enough) if iterations >= MIN_ITERATIONS => Ok((enough, password.to_owned())),
         _ => Err(Stop::Failed(format!(
@@ -846,6 +876,7 @@ async fn alter_scram(
             password: None,
         });
     }
+
     for (key, text) in &added {
         let mechanism = mechanism(key)?;
         let (iterations, password) = parse_password(key, text)?;
@@ -856,6 +887,7 @@ async fn alter_scram(
             password,
         });
     }
+
     admin
         .alter_scram_credentials(&changes)
         .await

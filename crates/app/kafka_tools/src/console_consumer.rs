@@ -115,6 +115,7 @@ impl Plan {
         if let Some(level) = args.get("isolation-level")? {
             properties.insert("isolation.level".to_owned(), level.to_owned());
         }
+
         properties.insert(
             "bootstrap.servers".to_owned(),
             args.require("bootstrap-server")?.to_owned(),
@@ -122,6 +123,7 @@ impl Plan {
         properties
             .entry("client.id".to_owned())
             .or_insert_with(|| "console-consumer".to_owned());
+
         let topics = match (args.get("topic")?, partition) {
             (Some(topic), Some(partition)) => {
                 Topics::Partition(TopicPartition::new(topic, partition), start_of(args)?)
@@ -129,6 +131,7 @@ impl Plan {
             (Some(topic), None) => Topics::Topic(topic.to_owned()),
             (None, _) => Topics::Matching(args.get("include")?.unwrap_or_default().to_owned()),
         };
+
         let timeout: Option<i64> = args.number("timeout-ms")?;
         let max_messages = session::max_messages(args)?;
         Ok(Self {
@@ -167,6 +170,7 @@ impl Plan {
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)
         })?;
+
         let cluster = client::connect(config).await?;
         let mut consumer = Consumer::new(&cluster, own);
         match &self.topics {
@@ -213,6 +217,7 @@ impl Plan {
                 unread = record.ok().map(|record| record.offset.0).or(next_offset);
                 break;
             }
+
             let shown = record
                 .map_err(|error| super::errors::message(&error))
                 .and_then(|record| {
@@ -225,6 +230,7 @@ impl Plan {
                     )
                 });
             *count += 1;
+
             match shown {
                 Ok(()) => {}
                 Err(reason) if self.skips_errors => {
@@ -237,6 +243,7 @@ impl Plan {
                 }
             }
         }
+
         let is_open = session::print(&text);
         if !is_open {
             unread = batch
@@ -245,10 +252,12 @@ impl Plan {
                 .and_then(Result::ok)
                 .map(|record| record.offset.0);
         }
+
         if let Some(offset) = unread {
             // What was not shown is not committed.
             consumer.seek(&batch.at, offset)?;
         }
+
         if is_open {
             failed.map(|()| true)
         } else {
@@ -263,6 +272,7 @@ fn check(args: &mut Arguments) -> Outcome {
             "Exactly one of the following arguments is required: [topic], [include]",
         ));
     }
+
     match (args.has("partition"), args.has("offset")) {
         (true, _) if !args.has("topic") => {
             return Err(args.usage_error("The topic is required when partition is specified."));
@@ -277,6 +287,7 @@ fn check(args: &mut Arguments) -> Outcome {
         }
         _ => {}
     }
+
     args.require_all(&["bootstrap-server"])?;
     session::rename(
         args,
@@ -341,6 +352,7 @@ fn start_of(args: &Arguments) -> Result<Start, Stop> {
             Start::Latest
         });
     };
+
     match text.to_lowercase().as_str() {
         "earliest" => Ok(Start::Earliest),
         "latest" => Ok(Start::Latest),

@@ -163,12 +163,14 @@ pub(super) fn run(words: &[String]) -> Outcome {
         ("producer.config", "command-config"),
         ("property", "reader-property"),
     ])?;
+
     if args.has("max-partition-memory-bytes") {
         tell!(
             "Warning: --max-partition-memory-bytes is deprecated and will be removed in Apache Kafka 5.0. Use \
              --batch-size instead."
         );
     }
+
     client::check_servers(&args)?;
     if let Some(other) = args
         .get("line-reader")?
@@ -179,6 +181,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             READERS[0]
         )));
     }
+
     let mut lines = reader_properties(&args)?;
     let reader = LineReader::new(&lines).map_err(Stop::Failed)?;
     let topic = lines.remove("topic").unwrap_or_default();
@@ -203,6 +206,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             sent = sending => sent,
             exit = drain_timeout => Err(Stop::Quietly(exit as u8)),
         };
+
         // What was read before an error in the input, or a signal, is delivered.
         let _ = producer.flush().await;
         sender.print_failures();
@@ -223,6 +227,7 @@ fn producer_properties(args: &Arguments) -> Result<Pairs, Stop> {
     properties.extend(client::key_values(args.all("command-property")));
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     set("bootstrap.servers", args.require("bootstrap-server")?);
+
     let codec = args
         .get("compression-codec")?
         .filter(|codec| !codec.is_empty());
@@ -234,6 +239,7 @@ fn producer_properties(args: &Arguments) -> Result<Pairs, Stop> {
             "none"
         }),
     );
+
     for (option, key, default) in SETTINGS {
         match args.get(option)? {
             Some(value) => {
@@ -272,6 +278,7 @@ impl LineSender<'_> {
         let mut input = Input::new(Arc::new(stdin_file().map_err(broken)?));
         let mut used = 0;
         prompt()?;
+
         loop {
             tokio::select! {
                 biased;
@@ -292,6 +299,7 @@ impl LineSender<'_> {
                 self.send(&parsed).await?;
                 prompt()?;
             }
+
             self.print_failures();
             // Lets the runtime handle a signal.
             tokio::task::yield_now().await;
@@ -306,6 +314,7 @@ impl LineSender<'_> {
             headers: &parsed.headers,
             ..Record::default()
         };
+
         let key = parsed.key.map(<[u8]>::len);
         let value = parsed.value.map(<[u8]>::len);
         match self.producer.send(record).await {

@@ -90,6 +90,7 @@ impl Plan {
             return Err(args.usage_error("--topic is a required argument"));
         }
         args.require_all(&["bootstrap-server"])?;
+
         let acknowledgement = match (args.has("reject"), args.has("release")) {
             (true, true) => {
                 return Err(
@@ -107,6 +108,7 @@ impl Plan {
                 ("consumer-config", "command-config"),
             ],
         )?;
+
         let mut properties = client::read_properties(args.get("command-config")?)?;
         let given = client::key_values(args.all("command-property"));
         let group = session::group_id(
@@ -130,6 +132,7 @@ impl Plan {
         properties
             .entry("client.id".to_owned())
             .or_insert_with(|| DEFAULT_ID.to_owned());
+
         let timeout: Option<i32> = args.number("timeout-ms")?;
         Ok(Self {
             topic: args.require("topic")?.to_owned(),
@@ -151,6 +154,7 @@ impl Plan {
         client::apply(properties, |properties| {
             properties.apply_to_share_consumer(&mut config, &mut own)
         })?;
+
         let mut consumer = ShareConsumer::new(&client::connect(config).await?, own);
         consumer.subscribe([self.topic.as_str()]);
         let mut count = 0;
@@ -164,6 +168,7 @@ impl Plan {
             }
             Err(error) => warn_lost(&error),
         }
+
         complain!("Processed a total of {count} messages");
         end
     }
@@ -208,6 +213,7 @@ impl Plan {
             let kind = batch
                 .timestamp_type(offset)
                 .unwrap_or(TimestampType::CreateTime);
+
             match self
                 .formatter
                 .write_delivered(&mut text, partition, kind, &shared)
@@ -225,6 +231,7 @@ impl Plan {
                 }
             }
         }
+
         if !session::print(&text) {
             return Ok(false);
         }

@@ -87,6 +87,7 @@ fn check(args: &Arguments) -> Outcome {
         let list = join(ACTIONS.iter().map(|action| format!("--{action}")), ", ");
         return Err(args.usage_error(format!("Command must include exactly one action: {list}")));
     }
+
     if args.has("validate-regex") {
         return Ok(());
     }
@@ -96,6 +97,7 @@ fn check(args: &Arguments) -> Outcome {
     {
         return Err(args.usage_error(message));
     }
+
     let has_scope = args.count(&["group", "all-groups"]) > 0;
     for action in ["describe", "delete", "reset-offsets"] {
         if args.has(action) && !has_scope {
@@ -104,6 +106,7 @@ fn check(args: &Arguments) -> Outcome {
             )));
         }
     }
+
     if args.has("describe") {
         group_tools::check_view(args)?;
     }
@@ -112,10 +115,12 @@ fn check(args: &Arguments) -> Outcome {
             "The consumer does not support topic-specific offset deletion from a consumer group.";
         return Err(args.usage_error(message));
     }
+
     if args.has("delete-offsets") && args.count(&["group", "topic"]) < 2 {
         return Err(args
             .usage_error("Option [delete-offsets] takes the following options: [group], [topic]"));
     }
+
     if args.has("reset-offsets") {
         reset::check(args)?;
     }
@@ -175,12 +180,14 @@ async fn list(args: &Arguments, admin: &Admin) -> Outcome {
     let with_type = args.has("type");
     let with_state = args.has("state");
     let out = &mut ForPeople::stdout();
+
     if !with_type && !with_state {
         for group in groups {
             writeln!(out, "{}", group.group_id)?;
         }
         return Ok(());
     }
+
     let width = groups
         .iter()
         .map(|group| group.group_id.chars().count())
@@ -188,6 +195,7 @@ async fn list(args: &Arguments, admin: &Admin) -> Outcome {
         .unwrap_or(0)
         .max(15)
         + 10;
+
     let mut row = |group: &str, group_type: &str, state: &str| -> io::Result<()> {
         write!(out, "{group:width$}")?;
         if with_type {
@@ -257,12 +265,14 @@ pub(crate) async fn delete_offsets(
             Err(reset::TopicArgumentError::Argument(stop)) => return Err(stop),
         }
     }
+
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
     let mut first = None;
     for (at, answer) in admin.delete_group_offsets(&group, &partitions).await {
         first = first.or_else(|| answer.as_ref().err().cloned());
         results.insert((at.topic.to_string(), at.partition), answer.err());
     }
+
     let out = &mut ForPeople::stdout();
     match first.as_ref().map(|error| (error.code(), error)) {
         None => writeln!(
@@ -294,12 +304,14 @@ pub(crate) async fn delete_offsets(
             writeln!(out, "\nError: Encountered some unknown error: {reason}")?;
         }
     }
+
     let width = results
         .keys()
         .map(|(topic, _)| topic.len())
         .max()
         .unwrap_or(0)
         .max(15);
+
     // As text, so that partition 10 comes before partition 2.
     let mut results: Vec<_> = results.into_iter().collect();
     results.sort_by_cached_key(|((topic, partition), _)| format!("{topic}{partition}"));
@@ -308,6 +320,7 @@ pub(crate) async fn delete_offsets(
         "\n{:width$} {:10} {:15}",
         "TOPIC", "PARTITION", "STATUS"
     )?;
+
     for ((topic, partition), error) in &results {
         let partition = if *partition < 0 {
             "-".to_owned()

@@ -105,10 +105,12 @@ pub(super) fn run(words: &[String]) -> Outcome {
             tell!("Warning: --{old} is deprecated. Use --{new} instead.");
         }
     }
+
     let is_detailed = args.has("show-detailed-stats");
     if !args.has("hide-header") {
         writeln!(ForPeople::stdout(), "{}", stats::header(is_detailed))?;
     }
+
     // Kafka's tool looks at values only when it has begun.
     let plan = Plan::of(&args)?;
     super::block_on(plan.run())
@@ -200,6 +202,7 @@ impl Plan {
             Topics::Topic(topic) => consumer.subscribe([topic.as_str()])?,
             Topics::Matching(pattern) => consumer.subscribe_pattern(pattern)?,
         }
+
         let mut stats = Stats::new(started, self.interval_ms);
         let mut now = started;
         let mut last_record_ms = started;
@@ -225,6 +228,7 @@ impl Plan {
                 }
             }
         }
+
         let out = &mut ForPeople::stdout();
         if stats.records() < self.records {
             writeln!(
@@ -234,6 +238,7 @@ impl Plan {
                 self.timeout_ms
             )?;
         }
+
         if !self.is_detailed {
             let ended = super::verifiable::now_ms();
             let times =
@@ -248,6 +253,7 @@ impl Plan {
                 )
             )?;
         }
+
         if self.print_metrics {
             let name = format!(
                 "consumer-fetch-manager-metrics:records-consumed-total:{{client-id={}}}",
@@ -269,6 +275,7 @@ fn properties(args: &Arguments) -> Result<Pairs, Stop> {
     };
     let mut properties = client::read_properties(args.get(file)?)?;
     properties.extend(client::key_values(args.all("command-property")));
+
     let (fetch, buffer): (Option<i32>, Option<i32>) = (
         args.number("fetch-size")?,
         args.number("socket-buffer-size")?,

@@ -72,6 +72,7 @@ fn check(args: &Arguments) -> Outcome {
             "Command must include exactly one action: --create, --renew, --expire or --describe",
         ));
     }
+
     args.require_all(&["bootstrap-server", "command-config"])?;
     let lifetime = "max-life-time-period";
     let renewal = "renew-time-period";
@@ -90,6 +91,7 @@ fn check(args: &Arguments) -> Outcome {
         ),
         ("describe", &[], &["hmac", lifetime, renewal, expiry]),
     ];
+
     for (action, required, forbidden) in actions.into_iter().filter(|(action, ..)| args.has(action))
     {
         args.require_all(required)?;
@@ -124,6 +126,7 @@ async fn create(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcom
         out,
         "Calling create token operation with renewers :[{names}] , max-life-time-period :{ms}"
     )?;
+
     let owner = principals(args, "owner-principal")?.into_iter().next();
     let token = admin
         .create_token(&NewToken {
@@ -149,6 +152,7 @@ async fn change_expiry(out: &mut impl Write, args: &Arguments, admin: &Admin) ->
         out,
         "Calling {verb} token operation with hmac :{text} , {verb}-time-period :{ms}"
     )?;
+
     let hmac = BASE64_STANDARD
         .decode(text)
         .map_err(|_| Stop::failed("the value of --hmac is not base64"))?
@@ -176,6 +180,7 @@ async fn describe(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outc
             join(&owners, ", ")
         )?;
     }
+
     // Without owners, the tool of Kafka 4.4 sends an empty list, and so finds no token.
     let owners = Some(&owners[..]).filter(|owners| !owners.is_empty());
     let tokens = admin
@@ -197,6 +202,7 @@ fn print(out: &mut impl Write, tokens: &[DelegationToken]) -> Outcome {
         "EXPIRYDATE",
         "MAXDATE",
     ];
+
     let rows = tokens.iter().map(|token| {
         [
             token.id.clone(),
@@ -209,6 +215,7 @@ fn print(out: &mut impl Write, tokens: &[DelegationToken]) -> Outcome {
             date(token.max_ms),
         ]
     });
+
     for row in std::iter::once(head.map(str::to_owned)).chain(rows) {
         let cells = row
             .iter()

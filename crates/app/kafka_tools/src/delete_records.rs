@@ -37,6 +37,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
         let admin = client::admin(&args).await?;
         let out = &mut ForPeople::stdout();
         writeln!(out, "Executing records delete operation")?;
+
         let deleted = admin.delete_records(&before).await;
         writeln!(out, "Records delete operation completed:")?;
         for (at, answer) in deleted {
@@ -68,6 +69,7 @@ fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
             )));
         }
     }
+
     let partitions = json
         .get("partitions")
         .ok_or_else(|| Stop::failed("Missing partitions field"))?;
@@ -76,6 +78,7 @@ fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
         .ok_or_else(|| Stop::Failed(format!("Expected JSON array, received {partitions}")))?;
     let mut before = BTreeMap::new();
     let mut twice = BTreeSet::new();
+
     for entry in partitions {
         let read = || {
             let partition = i32::try_from(entry.get("partition")?.as_i64()?).ok()?;
@@ -93,6 +96,7 @@ fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
             twice.insert(format!("{}-{}", at.topic, at.partition));
         }
     }
+
     if !twice.is_empty() {
         let list = join(twice, ",");
         return Err(Stop::Failed(format!(

@@ -323,6 +323,7 @@ impl Plan {
                 file.display()
             ))
         })?;
+
         let mut position = 0;
         let mut last = -1_i64;
         while let Some(batch) = log.batch_at(position, end)? {
@@ -330,6 +331,7 @@ impl Plan {
                 Batch::Legacy(message) => legacy_line(out, position, message)?,
                 Batch::Current(batch) => batch_line(out, position, batch)?,
             }
+
             if self.prints_records {
                 let mut follows = |offset: i64| {
                     if offset != last.wrapping_add(1) {
@@ -348,6 +350,7 @@ impl Plan {
             }
             position += batch.size_in_bytes();
         }
+
         if log.length > position && self.max_bytes == i32::MAX {
             let name = file.file_name().unwrap_or_default().display();
             writeln!(
@@ -403,6 +406,7 @@ impl Plan {
                     record.crc,
                 )?;
             }
+
             if self.prints_contents {
                 let key = record.key().map_err(Stop::Failed)?;
                 let value = record.value().map_err(Stop::Failed)?;
@@ -443,24 +447,28 @@ fn index(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Pro
     if args.has("index-sanity-check") {
         return sanity_check(out, file, &bytes, OFFSET_ENTRY);
     }
+
     for (nth, entry) in files::offset_index(file, &bytes).into_iter().enumerate() {
         let position = u64::from(entry.position);
         // After a crash, the preallocated rest of an index is zeros.
         if entry.offset == base_offset && nth > 0 {
             break;
         }
+
         let Ok(size) = u64::try_from(max_message_size) else {
             return Err(Stop::Failed(format!(
                 "Invalid size: {max_message_size} of {}",
                 file.display()
             )));
         };
+
         let batch = log.batch_at(position, position + size)?.ok_or_else(|| {
             Stop::Failed(format!(
                 "no batch of at most {max_message_size} bytes at position {position}"
             ))
         })?;
         let found = batch.last_offset();
+
         if found != entry.offset {
             problems
                 .mismatches
@@ -468,6 +476,7 @@ fn index(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Pro
                 .or_default()
                 .push((entry.offset, found));
         }
+
         if !args.has("verify-index-only") {
             writeln!(out, "offset: {} position: {position}", entry.offset)?;
         }
@@ -488,12 +497,14 @@ fn time_index(
     if args.has("index-sanity-check") {
         return sanity_check(out, file, &bytes, TIME_ENTRY);
     }
+
     let mut batches = Vec::new();
     let mut position = 0;
     while let Some(batch) = log.batch_at(position, u64::MAX)? {
         batches.push((batch.last_offset(), position));
         position += batch.size_in_bytes();
     }
+
     let mut before = -1;
     for (nth, entry) in files::time_index(file, &bytes).into_iter().enumerate() {
         let timestamp = entry.timestamp;
@@ -501,6 +512,7 @@ fn time_index(
         if offset == base_offset && nth > 0 {
             break;
         }
+
         match batches.iter().find(|(last, _)| *last >= offset) {
             Some((last, position)) if *last == offset => {
                 let newest = log
@@ -513,6 +525,7 @@ fn time_index(
                         .or_default()
                         .push((timestamp, newest));
                 }
+
                 if before >= timestamp {
                     problems
                         .disordered_times
@@ -530,6 +543,7 @@ fn time_index(
                     .push((offset, found));
             }
         }
+
         if !args.has("verify-index-only") {
             writeln!(out, "timestamp: {timestamp} offset: {offset}")?;
         }
@@ -578,6 +592,7 @@ fn sanity_check(out: &mut impl Write, file: &Path, bytes: &[u8], entry: usize) -
             "Index file {name} is corrupt: its size {size} is no multiple of {entry}"
         )));
     }
+
     let timestamp = |bytes: Option<&[u8]>| {
         bytes
             .and_then(|e| e.first_chunk())
@@ -585,6 +600,7 @@ fn sanity_check(out: &mut impl Write, file: &Path, bytes: &[u8], entry: usize) -
     };
     let first = timestamp(bytes.chunks(entry).next());
     let last = timestamp(bytes.rchunks(entry).next());
+
     if entry == TIME_ENTRY && last < first {
         return Err(Stop::Failed(format!(
             "Index file {name} is corrupt: its last timestamp {} is less than its first {}",
@@ -612,6 +628,7 @@ fn batch_line(out: &mut impl Write, position: u64, batch: &RecordBatch) -> io::R
         batch.is_control(),
         optional(batch.delete_horizon()),
     )?;
+
     let codec = batch.compression().map_or("unknown".to_owned(), |codec| {
         format!("{codec:?}").to_lowercase()
     });
@@ -635,6 +652,7 @@ fn legacy_line(out: &mut impl Write, position: u64, message: &Message) -> Outcom
             message.magic
         )));
     }
+
     Ok(writeln!(
         out,
         " position: {position} {}: {} size: {} magic: {} compresscodec: {} crc: {} isvalid: {}",
@@ -668,6 +686,7 @@ fn record_metadata(
             ((i64::from(base) + i64::from(record.offset_delta)) % (i64::from(i32::MAX) + 1)) as i32
         }
     };
+
     let keys: Vec<String> = record
         .headers
         .map(|header| header.key_text().into_owned())
@@ -682,6 +701,7 @@ fn record_metadata(
         size(record.value),
         keys.join(","),
     )?;
+
     if !batch.is_control() {
         return Ok(());
     }
@@ -713,6 +733,7 @@ fn producers(out: &mut impl Write, file: &Path) -> Outcome {
             return Ok(());
         }
     };
+
     for entry in entries {
         write!(
             out,
@@ -723,6 +744,7 @@ fn producers(out: &mut impl Write, file: &Path) -> Outcome {
             optional(entry.transaction_start_offset),
             entry.timestamp,
         )?;
+
         // A producer of which only markers are left has no batch.
         if entry.last_offset >= 0 {
             let wrap = i64::from(i32::MAX) + 1;

@@ -111,6 +111,7 @@ fn named(words: &[String]) -> Result<Vec<String>, Stop> {
     if words.is_empty() || is_named {
         return Ok(words.to_vec());
     }
+
     if !(5..=6).contains(&words.len()) {
         return Err(Stop::Failed(format!(
             "Invalid number of arguments. Expected 5 or 6 positional arguments, but got {}. Usage: bootstrap-server \
@@ -118,11 +119,13 @@ fn named(words: &[String]) -> Result<Vec<String>, Stop> {
             words.len()
         )));
     }
+
     tell!(
         "WARNING: Positional argument usage is deprecated and will be removed in Apache Kafka 5.0. Please use named \
          arguments instead: --bootstrap-server, --topic, --num-records, --producer-acks, --record-size, \
          --command-config"
     );
+
     let names = REQUIRED.iter().chain(&["command-config"]);
     Ok(names
         .zip(words)
@@ -139,6 +142,7 @@ impl Plan {
                 false => Err(args.usage_error(format!("Value for --{name} must be a {must}."))),
             }
         };
+
         let natural = |name: &str| {
             number(name, 0, "non-negative integer").map(|found| usize::try_from(found).unwrap_or(0))
         };
@@ -169,6 +173,7 @@ impl Plan {
             "bootstrap.servers".to_owned(),
             args.require("bootstrap-server")?.to_owned(),
         );
+
         let mut config = client::default_config("mainstem-tools");
         let mut producer = producer::Config::default();
         let mut consumer = consumer::Config::default();
@@ -180,6 +185,7 @@ impl Plan {
         })?;
         (producer.linger, producer.acks) = (Duration::ZERO, acks);
         (consumer.max_wait, consumer.on_out_of_range) = (Duration::ZERO, OnOutOfRange::Latest);
+
         let cluster = client::connect(config).await?;
         let admin = Admin::new(&cluster);
         if !admin
@@ -190,10 +196,12 @@ impl Plan {
         {
             create(&admin, topic).await?;
         }
+
         let mut consumer = Consumer::new(&cluster, consumer);
         consumer
             .assign_topic(topic, &[], Start::Latest, End::Never)
             .await?;
+
         let latencies = self
             .measure(topic, &Producer::new(&cluster, producer), &mut consumer)
             .await?;
@@ -225,6 +233,7 @@ impl Plan {
                     value: value.as_deref(),
                 })
                 .collect();
+
             // As Kafka's tool: without bytes it is an empty key, not none.
             let record = Record {
                 topic,
@@ -233,6 +242,7 @@ impl Plan {
                 headers: &headers,
                 ..Record::default()
             };
+
             let begun = Instant::now();
             producer.send(record).await?.wait().await?;
             let batch = consumer.poll(TIMEOUT).await?.ok_or_else(|| {
@@ -243,6 +253,7 @@ impl Plan {
             })?;
             let elapsed = begun.elapsed();
             let mut count = 0;
+
             for read in batch.records() {
                 let read = read?;
                 count += 1;
@@ -262,11 +273,13 @@ impl Plan {
                     }
                 }
             }
+
             if count != 1 {
                 return Err(Stop::Failed(format!(
                     "Only one result was expected during this test. We found [{count}]"
                 )));
             }
+
             if number.is_multiple_of(1000) {
                 writeln!(
                     ForPeople::stdout(),

@@ -90,6 +90,7 @@ fn class_of(name: &str) -> String {
         "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED" => "UNSUPPORTED_BY_AUTHENTICATION",
         other => other,
     };
+
     let words = renamed.split('_').map(|word| {
         let (first, rest) = word.split_at(1.min(word.len()));
         format!("{first}{}", rest.to_ascii_lowercase())

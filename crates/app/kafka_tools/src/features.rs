@@ -97,11 +97,13 @@ pub(super) fn run(words: &[String]) -> Outcome {
         "feature-dependencies" => return dependencies(out, &args),
         _ => {}
     }
+
     if args.count(&["bootstrap-server", "bootstrap-controller"]) == 0 {
         return Err(wrong(
             "You must specify either --bootstrap-controller or --bootstrap-server.".to_owned(),
         ));
     }
+
     super::block_on(async {
         let admin = client::admin(&args).await?;
         if command == "describe" {
@@ -298,12 +300,14 @@ pub(super) fn first_levels<'a>(
         (None, Some(level)) => *level,
         (release, None) => release.unwrap_or(newest(is_unstable)),
     };
+
     if release > newest(is_unstable) {
         let name = release_name(release).unwrap_or_default();
         return Err(Stop::Failed(format!(
             "{METADATA_VERSION} {name} is not yet stable."
         )));
     }
+
     let is_known = |name: &str| {
         name == METADATA_VERSION || FEATURES.iter().any(|feature| feature.name == name)
     };
@@ -315,6 +319,7 @@ pub(super) fn first_levels<'a>(
             "Unsupported feature: {name}. Supported features are: {names}"
         )));
     }
+
     let mut levels = BTreeMap::from([(METADATA_VERSION, release)]);
     for feature in FEATURES {
         let by_default = match feature.name {
@@ -326,6 +331,7 @@ pub(super) fn first_levels<'a>(
             requested.get(feature.name).copied().unwrap_or(by_default),
         );
     }
+
     let level = levels[KRAFT_VERSION];
     if level == 0 && is_dynamic {
         return Err(Stop::failed(
@@ -334,6 +340,7 @@ pub(super) fn first_levels<'a>(
              the --feature flag for kraft.version.",
         ));
     }
+
     if level != 0 && !is_dynamic {
         return Err(Stop::Failed(format!(
             "Cannot set kraft.version to {level} unless controller.quorum.voters is empty and one of the flags \
@@ -342,6 +349,7 @@ pub(super) fn first_levels<'a>(
              controller.quorum.voters."
         )));
     }
+
     for feature in FEATURES {
         let name = feature.name;
         let level = levels[feature.name];
@@ -374,6 +382,7 @@ pub(super) fn dependencies(out: &mut impl Write, args: &Arguments) -> Outcome {
             writeln!(out, "{name}={level} ({release}) has no dependencies.")?;
             continue;
         }
+
         let Some(feature) = FEATURES.iter().find(|feature| feature.name == name) else {
             return Err(Stop::Failed(format!("Unknown feature: {name}")));
         };
@@ -411,6 +420,7 @@ async fn describe(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outc
             "Invalid node id {id}: must be non-negative."
         )));
     }
+
     let features = admin.describe_features(node.map(NodeId)).await?;
     let epoch = super::render::or_dash(features.finalized_epoch);
     for (name, range) in &features.supported {
@@ -452,6 +462,7 @@ fn updates(command: &str, args: &Arguments) -> Result<BTreeMap<String, FeatureUp
                 },
             )
             .is_some();
+
         match twice {
             true => Err(Stop::Failed(format!(
                 "Feature {name} was specified more than once."
@@ -459,6 +470,7 @@ fn updates(command: &str, args: &Arguments) -> Result<BTreeMap<String, FeatureUp
             false => Ok(()),
         }
     };
+
     if let Some(release) = args.get("release-version")? {
         if args.count(&["metadata", "feature"]) > 0 {
             return Err(Stop::failed(
@@ -474,10 +486,12 @@ fn updates(command: &str, args: &Arguments) -> Result<BTreeMap<String, FeatureUp
             }
         }
     }
+
     if let Some(release) = args.get("metadata")? {
         tell!(" `metadata` flag is deprecated and may be removed in a future release.");
         add(METADATA_VERSION, release_level(release, true)?)?;
     }
+
     for text in args.all("feature") {
         let (name, level) = if command == "disable" {
             (text, 0)
@@ -486,6 +500,7 @@ fn updates(command: &str, args: &Arguments) -> Result<BTreeMap<String, FeatureUp
         };
         add(name, level)?;
     }
+
     match updates.is_empty() {
         true => Err(Stop::Failed(format!(
             "You must specify at least one feature to {command}"
@@ -550,6 +565,7 @@ async fn update(
             }
         }
     }
+
     match failed {
         0 => Ok(()),
         _ => Err(Stop::Failed(format!(
@@ -582,6 +598,7 @@ mod tests {
             let levels = [false, true].map(|is_unstable| release_level(text, is_unstable).ok());
             assert_eq!(levels, [stable, any], "{text}");
         }
+
         let Err(Stop::Failed(why)) = release_level("4.5-IV0", false) else {
             panic!()
         };

@@ -160,11 +160,13 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
             bytes.len()
         ));
     }
+
     let version = i16::from_be_bytes(int(bytes, 0));
     if version != 1 {
         let reason = format!("Snapshot contained an unknown file version {version}");
         return Err(format!("Snapshot failed schema validation: {reason}"));
     }
+
     let stored = u32::from_be_bytes(int(bytes, 2));
     let computed = crc_fast::checksum(Crc32Iscsi, &bytes[COUNT_AT..]);
     if u64::from(stored) != computed {
@@ -172,6 +174,7 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
             "Snapshot is corrupt (CRC is no longer valid). Stored crc: {stored}. Computed crc: {computed}"
         ));
     }
+
     let count = i32::from_be_bytes(int(bytes, COUNT_AT));
     let entries = &bytes[HEADER_LEN..];
     if usize::try_from(count)
@@ -184,6 +187,7 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
             entries.len()
         ));
     }
+
     let producer = |entry: &[u8]| Producer {
         producer_id: i64::from_be_bytes(int(entry, 0)),
         producer_epoch: i16::from_be_bytes(int(entry, 8)),
@@ -206,6 +210,7 @@ fn checkpoint<T>(text: &str, entry: impl Fn(&[&str]) -> Option<T>) -> Result<Vec
         Some("0") => {}
         Some(version) => return Err(format!("version `{version}` of a checkpoint is not 0")),
     }
+
     let count: usize = lines
         .next()
         .unwrap_or("0")
@@ -216,6 +221,7 @@ fn checkpoint<T>(text: &str, entry: impl Fn(&[&str]) -> Option<T>) -> Result<Vec
         entry(&words).ok_or_else(|| format!("`{line}` is no entry"))
     };
     let entries: Vec<T> = lines.map(parse).collect::<Result<_, _>>()?;
+
     if entries.len() != count {
         return Err(format!(
             "{count} entries were announced, {} are there",
@@ -272,6 +278,7 @@ mod tests {
                 position: 9
             }]
         );
+
         let bytes = [[0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 2].as_slice(), &[0; 12]].concat();
         assert_eq!(
             time_index(path, &bytes),
@@ -301,6 +308,7 @@ mod tests {
         ] {
             assert_eq!(epoch_checkpoint(text).ok(), expected, "{text:?}");
         }
+
         let offsets = offset_checkpoint("0\n1\nt 3 9\n").unwrap();
         assert_eq!(
             offsets,
@@ -320,6 +328,7 @@ mod tests {
                 .unwrap_err()
                 .contains("version 0")
         );
+
         let whole = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
         assert_eq!(producer_snapshot(&whole).unwrap(), []);
         let damaged = producer_snapshot(&[0, 1, 0, 0, 0, 7, 0, 0, 0, 0]).unwrap_err();
@@ -327,6 +336,7 @@ mod tests {
             damaged.ends_with("Stored crc: 7. Computed crc: 1214729159"),
             "{damaged}"
         );
+
         let mut more = [0, 1, 0, 0, 0, 0, 0, 0, 0, 1];
         let crc = crc_fast::checksum(Crc32Iscsi, &more[6..]) as u32;
         more[2..6].copy_from_slice(&crc.to_be_bytes());

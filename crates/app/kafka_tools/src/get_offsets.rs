@@ -87,6 +87,7 @@ fn rules(args: &Arguments) -> Result<Vec<Rule>, Stop> {
         }
         return split(list, ',').into_iter().map(rule).collect();
     }
+
     let text = args.get("partitions")?.unwrap_or_default();
     let ids = if text.is_empty() {
         Vec::new()
@@ -117,6 +118,7 @@ fn rule(text: &str) -> Result<Rule, Stop> {
         }
         _ => Err(invalid()),
     };
+
     let partitions = match partitions.split_once('-') {
         Some((from, to)) => Partitions::Range(bound(from, 0)?, bound(to, i32::MAX)?),
         None if partitions.is_empty() => Partitions::These(Vec::new()),
@@ -159,11 +161,13 @@ async fn print(args: &Arguments) -> Outcome {
             }
         }
     }
+
     if requested.is_empty() {
         return Err(Stop::failed(
             "Could not match any topic-partitions with the specified filters",
         ));
     }
+
     let skip = |partition: &str, error: &str| {
         complain!("Skip getting offsets for topic-partition {partition} due to error: {error}");
     };
@@ -174,6 +178,7 @@ async fn print(args: &Arguments) -> Outcome {
             .for_each(|at| skip(&format!("{}-{}", at.topic, at.partition), unsupported));
         return Ok(());
     };
+
     let requested = requested.into_iter().map(|at| (at, spec)).collect_map();
     let mut offsets = BTreeMap::new();
     for (at, result) in admin
@@ -192,6 +197,7 @@ async fn print(args: &Arguments) -> Outcome {
             Err(error) => skip(&name, &errors::exception(&error)),
         }
     }
+
     let out = &mut ForPeople::stdout();
     for line in offsets.values() {
         writeln!(out, "{line}")?;
@@ -218,6 +224,7 @@ mod tests {
             assert!(yes.iter().all(matches), "{text}");
             assert!(!no.iter().any(matches), "{text}");
         }
+
         assert_eq!(
             rule("a:x")
                 .err()

@@ -137,6 +137,7 @@ pub(crate) fn print_list(args: &Arguments, groups: &[GroupListing]) -> Outcome {
             .iter()
             .try_for_each(|group| writeln!(out, "{}", group.group_id))?);
     }
+
     let width = width(15, groups.iter().map(|group| group.group_id.as_str()));
     writeln!(out, "{:width$} STATE", "GROUP")?;
     for group in groups {
@@ -179,6 +180,7 @@ pub(crate) fn print_deletion(
             "Deletion of requested {kind} groups ({names}) was successful."
         );
     }
+
     writeln!(out, "\nError: Deletion of some {kind} groups failed:")?;
     for (group, reason) in failed {
         writeln!(
@@ -186,6 +188,7 @@ pub(crate) fn print_deletion(
             "* Group '{group}' could not be deleted due to: {reason}"
         )?;
     }
+
     if !deleted.is_empty() {
         writeln!(
             out,

@@ -36,6 +36,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
     if !args.has("list") {
         return Err(args.usage_error("Command must include exactly one action: --list."));
     }
+
     let group_type = group_type(&args)?;
     args.forbid("consumer", &["group-type", "protocol", "share", "streams"])?;
     args.forbid("share", &["consumer", "group-type", "protocol", "streams"])?;
@@ -107,6 +108,7 @@ fn print(out: &mut impl Write, groups: &[&GroupListing]) -> io::Result<()> {
             ]
         })
         .collect();
+
     let width = rows
         .iter()
         .flatten()

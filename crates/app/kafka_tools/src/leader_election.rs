@@ -54,6 +54,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             *name = "command-config";
         }
     }
+
     super::block_on(async {
         let mut pairs = client::read_properties(args.get("command-config")?)?;
         pairs
@@ -62,6 +63,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
         pairs
             .entry("request.timeout.ms".to_owned())
             .or_insert_with(|| "15000".to_owned());
+
         let admin = client::admin_at(args.require("bootstrap-server")?, pairs).await?;
         let answers = match &partitions {
             Some(partitions) => admin.elect_leaders(election, partitions).await,
@@ -70,6 +72,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
         let mut elected = Vec::new();
         let mut needless = Vec::new();
         let mut failed = Vec::new();
+
         for (at, answer) in answers {
             let name = format!("{}-{}", at.topic, at.partition);
             match answer {
@@ -80,6 +83,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
                 Err(error) => failed.push((name, error)),
             }
         }
+
         let out = &mut ForPeople::stdout();
         if !elected.is_empty() {
             let list = join(elected, ", ");
@@ -88,6 +92,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
                 "Successfully completed leader election ({election}) for partitions {list}"
             )?;
         }
+
         if !needless.is_empty() {
             writeln!(
                 out,
@@ -95,6 +100,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
                 join(needless, ", ")
             )?;
         }
+
         for (name, error) in &failed {
             let reason = errors::exception(error);
             writeln!(
@@ -102,6 +108,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
                 "Error completing leader election ({election}) for partition: {name}: {reason}"
             )?;
         }
+
         match failed.len() {
             0 => Ok(()),
             count => Err(Stop::Failed(format!(
@@ -122,11 +129,13 @@ fn check(args: &Arguments) -> Outcome {
             missing.join(", ")
         )));
     }
+
     if args.count(&["admin.config", "command-config"]) > 1 {
         return Err(Stop::failed(
             "--admin.config and --command-config cannot be specified together.",
         ));
     }
+
     let scopes = ["topic", "all-topic-partitions", "path-to-json-file"];
     if args.count(&scopes) != 1 {
         return Err(Stop::Failed(format!(
@@ -134,6 +143,7 @@ fn check(args: &Arguments) -> Outcome {
             scopes.join(", ")
         )));
     }
+
     match (args.has("topic"), args.has("partition")) {
         (true, false) => Err(Stop::failed("Missing required option(s): partition")),
         (false, true) => Err(Stop::failed(
@@ -174,6 +184,7 @@ fn read(text: &str) -> Result<Vec<TopicPartition>, Stop> {
         list.ok_or_else(|| Stop::failed("Replica election data is missing \"partitions\" field"))?;
     let mut partitions = BTreeSet::new();
     let mut twice = BTreeSet::new();
+
     for entry in list {
         let read = || {
             let partition = i32::try_from(entry.get("partition")?.as_i64()?).ok()?;
@@ -191,6 +202,7 @@ fn read(text: &str) -> Result<Vec<TopicPartition>, Stop> {
             twice.insert(format!("{}-{}", at.topic, at.partition));
         }
     }
+
     match twice.is_empty() {
         true => Ok(partitions.into_iter().collect()),
         false => Err(Stop::Failed(format!(

@@ -54,6 +54,7 @@ async fn describe(args: &Arguments) -> Outcome {
                 Stop::Failed(format!("For input string: \"{id}\""))
             })?));
     }
+
     let cluster = admin
         .describe_cluster(DescribeClusterOptions::default())
         .await?;
@@ -65,6 +66,7 @@ async fn describe(args: &Arguments) -> Outcome {
             join(&existing, ",")
         )));
     }
+
     let brokers: Vec<NodeId> = if requested.is_empty() {
         existing
     } else {
@@ -72,6 +74,7 @@ async fn describe(args: &Arguments) -> Outcome {
     }
     .into_iter()
     .collect();
+
     let out = &mut ForPeople::stdout();
     writeln!(out, "Querying brokers for log directories information")?;
     let described: Vec<(NodeId, Vec<LogDir>)> =
@@ -81,6 +84,7 @@ async fn describe(args: &Arguments) -> Outcome {
         "Received log directory information from brokers {}",
         join(&brokers, ",")
     )?;
+
     let brokers: Vec<Value> = described
         .iter()
         .map(|(id, dirs)| {
@@ -113,6 +117,7 @@ fn log_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> Value {
         add(&replicas.current, false);
         add(&replicas.future, true);
     }
+
     let error = dir
         .error
         .as_ref()

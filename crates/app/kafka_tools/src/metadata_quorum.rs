@@ -72,6 +72,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             "remove-controller" => return remove(&args).await,
             _ => {}
         }
+
         let admin = client::admin(&args).await?;
         match (args.has("status"), args.has("replication")) {
             (true, true) => Err(Stop::failed(
@@ -117,6 +118,7 @@ async fn remove(args: &Arguments) -> Outcome {
             "Invalid negative --controller-id: {id}"
         )));
     }
+
     let text = args.require("controller-directory-id")?;
     let directory: DirectoryId = text.parse().map_err(|error: base::InvalidTopicId| {
         Stop::Failed(format!(
@@ -124,6 +126,7 @@ async fn remove(args: &Arguments) -> Outcome {
         ))
     })?;
     let unregister = args.has("unregister");
+
     if args.has("dry-run") {
         writeln!(
             ForPeople::stdout(),
@@ -137,6 +140,7 @@ async fn remove(args: &Arguments) -> Outcome {
         }
         return Ok(());
     }
+
     let admin = client::admin(args).await?;
     if let Err(error) = admin.remove_voter(NodeId(id), directory).await {
         let is_none = error.code() == Some(ErrorCode::VOTER_NOT_FOUND);
@@ -149,6 +153,7 @@ async fn remove(args: &Arguments) -> Outcome {
             false => error.into(),
         });
     }
+
     writeln!(
         ForPeople::stdout(),
         "Removed KRaft controller {id} with directory id {directory}"
@@ -195,6 +200,7 @@ async fn status(admin: &Admin) -> Outcome {
         format!("[{}]", join(list, ", "))
     };
     let out = &mut ForPeople::stdout();
+
     for (name, value) in [
         (
             "ClusterId:",
@@ -268,6 +274,7 @@ fn replication(quorum: &Quorum, human: bool) -> Result<Vec<[String; 7]>, Stop> {
             status.to_owned(),
         ]
     };
+
     let followers = quorum
         .voters
         .iter()

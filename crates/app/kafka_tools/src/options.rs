@@ -125,6 +125,7 @@ impl Options {
         if args.has("version") {
             return Err(Stop::Version);
         }
+
         match self
             .all()
             .find(|option| option.required && !args.has(option.name))
@@ -165,11 +166,13 @@ impl Options {
                 args.rest.extend(words);
                 break;
             }
+
             let dashes = word.len() - word.trim_start_matches('-').len();
             if !(1..=2).contains(&dashes) || word.len() == dashes {
                 args.rest.push(word);
                 continue;
             }
+
             let (name, attached) = match word[dashes..].split_once('=') {
                 Some((name, value)) => (
                     name,
@@ -177,12 +180,14 @@ impl Options {
                 ),
                 None => (&word[dashes..], None),
             };
+
             let Some(option) = self
                 .all()
                 .find(|option| name == option.name || name == option.short)
             else {
                 return Err(unrecognised(name, dashes));
             };
+
             let value = match option.arity {
                 Arity::Nothing => None,
                 Arity::One(_) | Arity::Many(_) => {
@@ -247,6 +252,7 @@ pub(super) fn table(options: &[Opt]) -> String {
         "{:NAME_WIDTH$} Description\n{:NAME_WIDTH$} -----------\n",
         "Option", "------"
     );
+
     for option in options {
         let left = match option.arity {
             Arity::Nothing => format!("--{}", option.name),
@@ -256,6 +262,7 @@ pub(super) fn table(options: &[Opt]) -> String {
         };
         let mut left = wrap(&left, NAME_WIDTH).into_iter();
         let mut right = wrap(option.about, DESCRIPTION_WIDTH).into_iter();
+
         loop {
             let first = left.next();
             let second = right.next();
@@ -376,6 +383,7 @@ impl Arguments {
                 "Options --{new} and --{old} cannot be specified together."
             )));
         }
+
         for (old, new) in renamed {
             if self.renamed(old, new) {
                 tell!(
@@ -483,6 +491,7 @@ mod tests {
         ] {
             assert_eq!(parse(line).unwrap_err().message(), message, "{line}");
         }
+
         assert_eq!(parse("--version"), Err(Stop::Version));
         let args = parse("--topic a --topic b --partitions x").unwrap();
         assert_eq!(args.all("topic").collect::<Vec<_>>(), ["a", "b"]);

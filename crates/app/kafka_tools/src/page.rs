@@ -53,6 +53,7 @@ fn table(page: &mut String, options: &[&[Opt]]) {
     if options.is_empty() {
         return;
     }
+
     page.push_str("\n| option | meaning |\n|---|---|\n");
     for option in options {
         let short = if option.short.is_empty() {

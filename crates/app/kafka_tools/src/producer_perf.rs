@@ -153,6 +153,7 @@ impl Plan {
         if records <= 0 {
             return wrong(&args, "--num-records should be greater than zero.");
         }
+
         if warmup >= records {
             return wrong(
                 &args,
@@ -160,6 +161,7 @@ impl Plan {
                  --num-records.",
             );
         }
+
         if size.is_some_and(|size| size <= 0) {
             return wrong(&args, "--record-size should be greater than zero.");
         }
@@ -170,6 +172,7 @@ impl Plan {
             "producer.config",
             "command-config",
         ];
+
         if args.count(&sources) == 0 {
             return wrong(
                 &args,
@@ -177,6 +180,7 @@ impl Plan {
                  --command-config must be specified.",
             );
         }
+
         for (new, old) in [
             ("command-property", "producer-props"),
             ("command-config", "producer.config"),
@@ -188,12 +192,14 @@ impl Plan {
                 );
             }
         }
+
         if duration.is_some_and(|ms| ms <= 0) {
             return wrong(
                 &args,
                 "--transaction-duration-ms should be greater than zero.",
             );
         }
+
         if interval <= 0 {
             return wrong(&args, "--reporting-interval should be greater than zero.");
         }
@@ -201,6 +207,7 @@ impl Plan {
         let keys = Keys::of(&args)?
             .map_err(|message| ParseError::invalid(&args, message).stop(&PROGRAM))?;
         let payloads = Payloads::of(&args, size, seed.cast_unsigned())?;
+
         for (old, new) in [
             ("producer-props", "command-property"),
             ("producer.config", "command-config"),
@@ -211,6 +218,7 @@ impl Plan {
                 );
             }
         }
+
         let mut properties = properties(&args)?;
         let transaction = transaction(&args, &mut properties, duration)?;
         Ok(Self {
@@ -276,6 +284,7 @@ fn transaction(
     if duration_ms.is_none() && id.is_none() && !properties.contains_key(KEY) {
         return Ok(None);
     }
+
     let id = id
         .map(str::to_owned)
         .or_else(|| properties.get(KEY).cloned());
@@ -332,6 +341,7 @@ impl Progress {
                 plan.warmup
             );
         }
+
         let started = Instant::now();
         Self {
             started,
@@ -360,6 +370,7 @@ impl Progress {
                 self.steady = Some(Stats::new(self.at(sent_at), rest, plan.interval_ms, true));
                 self.stats.silence();
             }
+
             let payload = plan.payloads.next(number);
             let key = plan.keys.next(number);
             let bytes = payload.len() as u64;
@@ -384,6 +395,7 @@ impl Progress {
                     result,
                 }
             });
+
             while let Some(Ok(done)) = self.waiting.try_join_next() {
                 self.take(plan, done)?;
             }
@@ -427,6 +439,7 @@ impl Progress {
         if let Some(steady) = &mut self.steady {
             writeln!(out, "{}", steady.total_line(now))?;
         }
+
         if plan.print_metrics {
             let id = &plan.client_id;
             let names = ["record-error-total", "record-send-total"]

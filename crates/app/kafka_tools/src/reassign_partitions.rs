@@ -141,6 +141,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
                 .map_err(|error| Stop::Failed(format!("Unable to read file {file}: {error}")))
         };
         let out = &mut ForPeople::stdout();
+
         match action {
             "generate" => {
                 let topics = files::topics(&read("topics-to-move-json-file")?)?;
@@ -181,6 +182,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
                     log_dirs::cancel(&admin, out, &directories, timeout(&args)?).await?;
                     true
                 };
+
                 match has_ended && !args.has("preserve-throttles") {
                     true => throttles::clear(&admin, out, &target).await,
                     false => Ok(()),
@@ -203,6 +205,7 @@ fn check(args: &Arguments) -> Result<&'static str, Stop> {
             "Command must include exactly one action: {actions}"
         )));
     };
+
     match args.count(&["bootstrap-server", "bootstrap-controller"]) {
         0 => {
             return Err(args.usage_error(
@@ -215,6 +218,7 @@ fn check(args: &Arguments) -> Result<&'static str, Stop> {
             return Err(args.usage_error(message));
         }
     }
+
     args.require_all(needed)?;
     let fits = |option: &str| {
         option == *action
@@ -226,6 +230,7 @@ fn check(args: &Arguments) -> Result<&'static str, Stop> {
         let message = format!("Option \"[{option}]\" can't be used with action \"[{action}]\"");
         return Err(args.usage_error(message));
     }
+
     for option in ["throttle", "replica-alter-log-dirs-throttle"] {
         if args.number::<i64>(option)? == Some(0) {
             return Err(Stop::Failed(format!(
@@ -233,6 +238,7 @@ fn check(args: &Arguments) -> Result<&'static str, Stop> {
             )));
         }
     }
+
     timeout(args)?;
     Ok(action)
 }
@@ -253,6 +259,7 @@ fn broker_list(text: &str) -> Result<BTreeSet<NodeId>, Stop> {
             twice.insert(id);
         }
     }
+
     match twice.is_empty() {
         true => Ok(brokers),
         false => Err(Stop::Failed(format!(
@@ -276,6 +283,7 @@ async fn generate(
         &cluster.brokers.iter().map(|broker| broker.id).collect_set(),
         brokers,
     )?;
+
     let chosen = cluster
         .brokers
         .into_iter()
@@ -287,12 +295,14 @@ async fn generate(
         })
         .collect();
     let with_rack = chosen.iter().filter(|broker| broker.rack.is_some()).count();
+
     if with_rack != 0 && with_rack != chosen.len() {
         return Err(Stop::failed(
             "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment \
              without rack information.",
         ));
     }
+
     let mut current = Assignment::new();
     for topic in topics {
         let partitions = replicas(admin, topic).await?;
@@ -300,12 +310,14 @@ async fn generate(
             partitions.ok_or_else(|| Stop::Failed(format!("Topic {topic} not found.")))?;
         current.extend(partitions);
     }
+
     // Replicas that are being removed do not count.
     for (at, moving) in admin.list_reassignments(None).await? {
         if let Some(replicas) = current.get_mut(&at) {
             replicas.retain(|id| !moving.removing.contains(id));
         }
     }
+
     let proposed = plan::propose(&current, &chosen)?;
     writeln!(
         out,
@@ -365,6 +377,7 @@ async fn execute(
              throttle by resubmitting the current reassignment.",
         ));
     }
+
     let cluster = admin
         .describe_cluster(DescribeClusterOptions::default())
         .await?;
@@ -372,6 +385,7 @@ async fn execute(
         &cluster.brokers.iter().map(|broker| broker.id).collect_set(),
         target.values().flatten(),
     )?;
+
     let mut current = Assignment::new();
     for topic in target.keys().map(|at| &at.topic).collect_set() {
         let partitions = replicas(admin, topic).await?;
@@ -383,6 +397,7 @@ async fn execute(
                 .filter(|(at, _)| target.contains_key(at)),
         );
     }
+
     let missing: Vec<_> = target
         .keys()
         .filter(|at| !current.contains_key(at))
@@ -393,6 +408,7 @@ async fn execute(
             join(missing, ", ")
         )));
     }
+
     // A rollback needs the replicas from before an earlier move.
     for (at, replicas) in &mut current {
         let adding = moving
@@ -401,6 +417,7 @@ async fn execute(
             .unwrap_or_default();
         replicas.retain(|id| !adding.contains(id));
     }
+
     writeln!(
         out,
         "Current partition replica assignment\n\n{}\n",
@@ -410,6 +427,7 @@ async fn execute(
         out,
         "Save this to use as the --reassignment-json-file option during rollback"
     )?;
+
     // A negative rate means none.
     let rate = |option| Ok::<_, Stop>(args.number::<i64>(option)?.filter(|rate| *rate > 0));
     let between_brokers = rate("throttle")?;
@@ -420,10 +438,12 @@ async fn execute(
             "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed."
         )?;
     }
+
     if let Some(rate) = between_brokers {
         throttles::limit_replication(admin, &moving, &current, target, rate).await?;
         writeln!(out, "The inter-broker throttle limit was set to {rate} B/s")?;
     }
+
     if let Some(rate) = between_directories {
         throttles::limit_log_dirs(
             admin,
@@ -439,6 +459,7 @@ async fn execute(
             "The replica-alter-dir throttle limit was set to {rate} B/s"
         )?;
     }
+
     let wanted = target
         .iter()
         .map(|(at, replicas)| (at.clone(), Some(replicas.clone())))
@@ -449,12 +470,14 @@ async fn execute(
         !args.has("disallow-replication-factor-change"),
     )
     .await;
+
     if !failed.is_empty() {
         return Err(Stop::Failed(format!(
             "Error reassigning partition(s):\n{}",
             failed.join("\n")
         )));
     }
+
     let partitions = join(target.keys(), ",");
     writeln!(
         out,
@@ -539,6 +562,7 @@ async fn cancel(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Out
             true,
         )
         .await;
+
         if !failed.is_empty() {
             let plural = plural(failed.len());
             let failed = failed.join("\n");
@@ -546,6 +570,7 @@ async fn cancel(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Out
                 "Error cancelling partition reassignment{plural} for:\n{failed}"
             )));
         }
+
         let partitions = join(moving.keys(), ",");
         writeln!(
             out,
@@ -685,6 +710,7 @@ mod tests {
         ] {
             assert_eq!(found, expected);
         }
+
         let mut moving = Reassignment {
             replicas: nodes(&[1, 3, 2]),
             adding: nodes(&[3]),

@@ -71,6 +71,7 @@ fn check(args: &Arguments) -> Outcome {
     {
         return refuse(&message);
     }
+
     args.require_all(&["bootstrap-server"])?;
     let scopes = args.count(&["group", "all-groups"]);
     if args.has("describe") {
@@ -79,6 +80,7 @@ fn check(args: &Arguments) -> Outcome {
         }
         group_tools::check_view(args)?;
     }
+
     if args.has("delete") {
         match scopes {
             0 => return refuse("Option [delete] takes the options [group] or [all-groups]."),
@@ -91,12 +93,14 @@ fn check(args: &Arguments) -> Outcome {
             _ => {}
         }
     }
+
     if args.has("delete-offsets") && args.count(&["group", "topic"]) < 2 {
         return refuse("Option [delete-offsets] takes the following options: [group], [topic]");
     }
     if args.has("reset-offsets") {
         offsets::check_reset(args)?;
     }
+
     args.forbid("group", &["all-groups", "list"])?;
     args.forbid("topic", &["list", "describe", "delete"])?;
     if args.count(ACTIONS) != 1 {
@@ -152,6 +156,7 @@ async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
     };
     let mut empty = Vec::new();
     let mut failed = BTreeMap::new();
+
     for group in named {
         let reason = match states.get(group) {
             None => {
@@ -172,6 +177,7 @@ async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
         };
         failed.insert(group.to_owned(), reason);
     }
+
     let (deleted, refused) = group_tools::delete(admin, &empty).await;
     failed.extend(refused);
     Ok(group_tools::print_deletion(

@@ -210,6 +210,7 @@ fn known_properties(properties: &Meta) -> Result<Meta, String> {
             ));
         }
     };
+
     let mut meta = Meta::from([("version".to_owned(), version.to_owned())]);
     match properties.get(node_key).map(|id| id.parse::<i32>()) {
         Some(Ok(id)) => meta.insert(node_key.to_owned(), id.to_string()),
@@ -220,6 +221,7 @@ fn known_properties(properties: &Meta) -> Result<Meta, String> {
     if version == "1" && !properties.contains_key("cluster.id") {
         return Err("cluster.id was not found.".to_owned());
     }
+
     let others = ["cluster.id", "directory.id"].into_iter();
     meta.extend(others.filter_map(|key| Some((key.to_owned(), properties.get(key)?.clone()))));
     Ok(meta)
@@ -251,6 +253,7 @@ impl Findings {
                 findings.problems.push(format!("{name} {what}"));
                 continue;
             }
+
             findings.found.push(name.clone());
             match (meta(folder), &findings.meta) {
                 (Err(problem), _) => findings.problems.push(problem),
@@ -269,6 +272,7 @@ impl Findings {
                 }
             }
         }
+
         if findings
             .meta
             .as_ref()
@@ -293,6 +297,7 @@ impl Findings {
             writeln!(out)
         };
         list("Found log directory", "Found log directories", &self.found)?;
+
         if let Some(meta) = &self.meta {
             let pairs: Vec<String> = meta
                 .iter()
@@ -300,6 +305,7 @@ impl Findings {
                 .collect();
             writeln!(out, "Found metadata: {{{}}}\n", pairs.join(", "))?;
         }
+
         let mut list = |one: &str, many: &str, lines: &[String]| {
             if lines.is_empty() {
                 return Ok(());
@@ -339,6 +345,7 @@ mod tests {
             }
             folder
         };
+
         let good = folder("good", Some("cluster.id=c\nnode.id=1\nversion=1"));
         let bare = folder("bare", None);
         let node = folder("node", Some("cluster.id=c\nnode.id=2\nversion=1"));

@@ -90,6 +90,7 @@ fn check(args: &Arguments) -> Outcome {
     ) {
         return Err(Stop::Failed(message));
     }
+
     args.require_all(&["bootstrap-server"])?;
     if let Some(message) = mistake(args) {
         return Err(args.usage_error(message));
@@ -97,6 +98,7 @@ fn check(args: &Arguments) -> Outcome {
     if args.has("reset-offsets") {
         consumer_groups::reset::check(args)?;
     }
+
     args.forbid("group", &["all-groups", "list"])?;
     args.forbid("input-topic", &["list", "describe", "delete"])?;
     if args.count(&[
@@ -128,12 +130,14 @@ fn mistake(args: &Arguments) -> Option<String> {
             "Option [{action}] takes one of these options: [all-groups], [group]"
         ));
     }
+
     if args.has("delete-offsets") && has_topics && args.all("group").count() > 1 {
         let groups = join(args.all("group"), ", ");
         return Some(format!(
             "Option [delete-offsets] supports only one [group] at a time, but found: [{groups}]"
         ));
     }
+
     let deletes_all = args.has("delete-all-internal-topics");
     let rules = [
         (
@@ -185,6 +189,7 @@ async fn act(args: &Arguments) -> Outcome {
         let states = group_tools::states(args, STATES)?;
         return group_tools::print_list(args, &listings(&admin, states).await?);
     }
+
     if args.has("delete-offsets") {
         if !args.has("all-input-topics") {
             return consumer_groups::delete_offsets(
@@ -198,6 +203,7 @@ async fn act(args: &Arguments) -> Outcome {
         let partitions = input_partitions(&admin, args.require("group")?).await?;
         return consumer_groups::delete_offsets(args, &admin, [], partitions).await;
     }
+
     let groups: Vec<String> = match args.has("all-groups") {
         true => listings(&admin, Vec::new())
             .await?
@@ -206,6 +212,7 @@ async fn act(args: &Arguments) -> Outcome {
             .collect(),
         false => args.all("group").map(str::to_owned).collect(),
     };
+
     if args.has("describe") {
         describe::describe(args, &admin, &groups).await
     } else if args.has("delete") {

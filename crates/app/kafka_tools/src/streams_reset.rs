@@ -96,11 +96,13 @@ pub(super) fn run(words: &[String]) -> Outcome {
             .collect();
         args.forbid(scenario, &others)?;
     }
+
     if args.renamed("config-file", "command-config") {
         tell!(
             "Option --config-file has been deprecated and will be removed in a future version. Use --command-config instead."
         );
     }
+
     let target = target(&args)?;
     super::block_on(reset(&args, target))
 }
@@ -214,6 +216,7 @@ impl Goal {
                     }
                     committed => committed?,
                 };
+
                 // Without a committed offset, the consumer of Kafka's tool is at the end.
                 let shifted = |(at, end): (&TopicPartition, &i64)| {
                     (
@@ -251,6 +254,7 @@ impl Goal {
         let at = TopicPartition::new(topic.as_str(), *partition);
         let start = *self.starts.get(&at)?;
         let end = *self.ends.get(&at)?;
+
         match &self.target {
             Target::Each(offsets) => {
                 let wanted = *offsets.get(&at)?;
@@ -296,18 +300,21 @@ fn print_topics(inputs: &[String], intermediates: &[String], exists: &dyn Fn(&St
             "WARN: `--intermediate-topics` is deprecated and will be removed in a future release"
         );
     }
+
     if inputs.is_empty() && intermediates.is_empty() {
         tell!("No input or intermediate topics specified. Skipping seek.");
     }
     if !inputs.is_empty() {
         tell!("Reset-offsets for input topics [{}]", inputs.join(", "));
     }
+
     if !intermediates.is_empty() {
         tell!(
             "Seek-to-end for intermediate topics [{}]",
             intermediates.join(", ")
         );
     }
+
     for (kind, topics, label) in [
         ("input", inputs, "Topic: "),
         ("intermediate", intermediates, "Topic:"),
@@ -334,6 +341,7 @@ fn print_offsets(id: &str, reset: &Reset, goal: &Goal) {
     for remark in of_inputs.iter().filter_map(|offset| goal.remark(offset)) {
         tell!("{remark}");
     }
+
     for offset in &of_inputs {
         tell!(
             "Topic: {} Partition: {} Offset: {}",
@@ -342,6 +350,7 @@ fn print_offsets(id: &str, reset: &Reset, goal: &Goal) {
             offset.new_offset
         );
     }
+
     if !of_others.is_empty() {
         tell!(
             "Following intermediate topics offsets will be reset to end (for consumer group {id})"
@@ -350,6 +359,7 @@ fn print_offsets(id: &str, reset: &Reset, goal: &Goal) {
             .iter()
             .for_each(|offset| tell!("Topic: {}", offset.topic));
     }
+
     if reset.offsets().next().is_some() {
         tell!("Done.");
     }

@@ -72,6 +72,7 @@ impl Program {
         };
         let mut words = words.iter().cloned().peekable();
         let mut no_more = false;
+
         while let Some(word) = words.next() {
             let mistake = |message: String| ParseError::Invalid {
                 message,
@@ -81,6 +82,7 @@ impl Program {
                 no_more = true;
                 continue;
             }
+
             if no_more || !is_option(&word) {
                 if command.is_none() && !self.commands.is_empty() && !no_more {
                     command = Some(self.command(&word).map_err(mistake)?);
@@ -88,6 +90,7 @@ impl Program {
                 }
                 return Err(mistake(format!("unrecognized arguments: '{word}'")));
             }
+
             for (option, attached) in self.named(command, &word).map_err(mistake)? {
                 if option.name == HELP.name {
                     return Err(ParseError::Help(self.help(command)));
@@ -122,6 +125,7 @@ impl Program {
                 args.found.push((option.name, value));
             }
         }
+
         self.check(command, &args)
             .map_err(|message| ParseError::Invalid {
                 message,
@@ -165,6 +169,7 @@ impl Program {
                 _ => {}
             }
         }
+
         match self
             .all(command)
             .find(|option| option.required && !args.has(option.name))
@@ -193,12 +198,14 @@ impl Program {
         if let Some(option) = self.option(command, name)? {
             return Ok(vec![(option, attached)]);
         }
+
         let unknown = || format!("unrecognized arguments: '{word}'");
         let letters = word
             .strip_prefix('-')
             .filter(|letters| !letters.starts_with('-'));
         let mut letters = letters.ok_or_else(unknown)?.chars();
         let mut named = Vec::new();
+
         while let Some(letter) = letters.next() {
             let is_it = |option: &Opt| option.short.chars().eq([letter]);
             let option = self
@@ -210,6 +217,7 @@ impl Program {
                 named.push((option, None));
                 continue;
             }
+
             let rest = letters.as_str();
             named.push((
                 option,
@@ -230,6 +238,7 @@ impl Program {
             .chain(shorts)
             .filter(|(known, _)| known.starts_with(name))
             .collect();
+
         match (near.iter().find(|(known, _)| known == name), &near[..]) {
             (Some((_, option)), _) | (None, [(_, option)]) => Ok(Some(*option)),
             (None, []) => Ok(None),
@@ -316,11 +325,13 @@ pub(super) fn with_files(words: &[String]) -> Result<Vec<String>, ParseError> {
     let mut all = Vec::new();
     let mut left: Vec<String> = words.iter().rev().cloned().collect();
     let mut files = 0;
+
     while let Some(word) = left.pop() {
         let Some(file) = word.strip_prefix('@') else {
             all.push(word);
             continue;
         };
+
         let text = fs::read_to_string(file).map_err(|error| {
             mistake(format!(
                 "Could not read arguments from file '{file}': {error}"
@@ -472,6 +483,7 @@ mod tests {
         write("outer", format!("b c\n{}\r\n\nf", at("inner")));
         write("inner", "d\ne".to_owned());
         write("endless", format!("a\n{}\n", at("endless")));
+
         let words = ["a".to_owned(), at("outer"), "g@x".to_owned()];
         assert_eq!(
             with_files(&words).unwrap(),

@@ -124,12 +124,14 @@ fn check(args: &Arguments) -> Outcome {
         let message = "Command must include exactly one action: --list, --describe, --create, --alter or --delete";
         return Err(args.usage_error(message));
     }
+
     if args.has("delete-config") {
         complain!(
             "delete-config option is no longer supported and deprecated since version 4.0. The config will be fully \
              removed in future releases."
         );
     }
+
     if !args.has("bootstrap-server") {
         return Err(Stop::failed("--bootstrap-server must be specified"));
     }
@@ -147,6 +149,7 @@ fn check(args: &Arguments) -> Outcome {
             _ => {}
         }
     }
+
     if !args.has("list") && !args.has("describe") {
         args.require_all(&["topic"])?;
     }
@@ -159,6 +162,7 @@ fn check(args: &Arguments) -> Outcome {
         }
         args.require_all(&["partitions"])?;
     }
+
     let only = |option: &str, actions: &[&str]| {
         let others: Vec<&str> = ACTIONS
             .iter()
@@ -174,10 +178,12 @@ fn check(args: &Arguments) -> Outcome {
     if args.has("create") {
         args.forbid("replica-assignment", &["partitions", "replication-factor"])?;
     }
+
     for report in REPORTS {
         only(report, &["describe"])?;
         args.forbid(report, &["topics-with-overrides"])?;
     }
+
     only("topics-with-overrides", &["describe"])?;
     only("if-exists", &["alter", "delete", "describe"])?;
     only("if-not-exists", &["create"])?;
@@ -212,6 +218,7 @@ async fn create(args: &Arguments, admin: &Admin) -> Outcome {
              collide. To avoid issues it is best to use either, but not both."
         );
     }
+
     let replication_factor = match replication_factor.map(i16::try_from) {
         None => None,
         Some(Ok(factor)) if factor >= 1 => Some(factor),
@@ -221,6 +228,7 @@ async fn create(args: &Arguments, admin: &Admin) -> Outcome {
             return Err(Stop::Failed(message));
         }
     };
+
     if partitions.is_some_and(|count| count < 1) {
         return Err(Stop::failed("The partitions must be greater than 0"));
     }
@@ -231,6 +239,7 @@ async fn create(args: &Arguments, admin: &Admin) -> Outcome {
         assignment,
         configs,
     };
+
     match admin.create_topic(&topic, CreateOptions::default()).await {
         Ok(_) => Ok(writeln!(ForPeople::stdout(), "Created topic {name}.")?),
         Err(error)
@@ -263,6 +272,7 @@ async fn alter(args: &Arguments, admin: &Admin) -> Outcome {
             assignment: of_new,
         });
     }
+
     if !growing.is_empty() {
         admin
             .create_partitions(&growing, false)
@@ -318,6 +328,7 @@ fn assignment(args: &Arguments) -> Result<Vec<Vec<NodeId>>, Stop> {
     else {
         return Ok(Vec::new());
     };
+
     let mut partitions: Vec<Vec<NodeId>> = Vec::new();
     for (index, partition) in split(text, ',').into_iter().enumerate() {
         let mut replicas = Vec::new();
@@ -328,6 +339,7 @@ fn assignment(args: &Arguments) -> Result<Vec<Vec<NodeId>>, Stop> {
                 .map_err(|_| Stop::Failed(format!("For input string: \"{id}\"")))?;
             replicas.push(NodeId(id));
         }
+
         let distinct: BTreeSet<_> = replicas.iter().collect_set();
         if distinct.len() < replicas.len() {
             let twice: BTreeSet<_> = replicas
@@ -339,6 +351,7 @@ fn assignment(args: &Arguments) -> Result<Vec<Vec<NodeId>>, Stop> {
                 join(twice, ",")
             )));
         }
+
         if partitions
             .first()
             .is_some_and(|first| first.len() != replicas.len())
@@ -367,6 +380,7 @@ fn configs(args: &Arguments) -> Result<Vec<(String, String)>, Stop> {
         };
         configs.insert(key.to_owned(), value.to_owned());
     }
+
     let is_unknown = |key: &&String| config::lookup(config::Scope::Topic, key).is_err();
     if let Some(unknown) = configs.keys().find(is_unknown) {
         return Err(Stop::Failed(format!(
@@ -399,12 +413,14 @@ async fn describe(args: &Arguments, admin: &Admin) -> Outcome {
                 .map(|p| TopicPartition::new(topic.name.as_str(), p.index))
         })
         .collect();
+
     // Old brokers do not support the request, and ACLs may deny it.
     let moving = admin
         .list_reassignments(Some(&all))
         .await
         .unwrap_or_default();
     let out = &mut ForPeople::stdout();
+
     for topic in &topics {
         let configs = configs
             .get(&Resource::Topic(topic.name.clone()))
@@ -430,6 +446,7 @@ async fn described(args: &Arguments, admin: &Admin) -> Result<Vec<TopicDescripti
         }
         None => None,
     };
+
     let wanted: Vec<TopicRef> = match by_id {
         Some(id) => {
             let internal = !args.has("exclude-internal");
@@ -450,6 +467,7 @@ async fn described(args: &Arguments, admin: &Admin) -> Result<Vec<TopicDescripti
             .map(TopicRef::Name)
             .collect(),
     };
+
     let described: Vec<(TopicRef, TopicDescription)> =
         admin.describe_topics(&wanted, options).await.all()?;
     Ok(described.into_iter().map(|(_, topic)| topic).collect())
@@ -471,11 +489,13 @@ fn print_topic(
         .filter(|entry| entry.source != ConfigSource::Default)
         .collect();
     let only_overridden = args.has("topics-with-overrides");
+
     if !is_report && (!only_overridden || !own.is_empty()) {
         write!(out, "Topic: {}", topic.name)?;
         if !topic.id.is_none() {
             write!(out, "\tTopicId: {}", topic.id)?;
         }
+
         let first = topic.partitions.first();
         let own = own.iter().map(|entry| {
             format!(
@@ -492,6 +512,7 @@ fn print_topic(
             join(own, ",")
         )?;
     }
+
     if only_overridden {
         return Ok(());
     }
@@ -501,6 +522,7 @@ fn print_topic(
     let min_isr: usize = min_isr
         .and_then(|entry| entry.value.as_ref()?.parse().ok())
         .unwrap_or(1);
+
     for p in &topic.partitions {
         let in_report = |report: &str| match report {
             "under-replicated-partitions" => replication_factor(p, move_of(p)) > p.isr.len(),
@@ -556,6 +578,7 @@ fn print_partition(
         ids(&p.replicas),
         ids(&p.isr)
     )?;
+
     if let Some(moving) = moving {
         write!(
             out,
@@ -564,6 +587,7 @@ fn print_partition(
             ids(&moving.removing)
         )?;
     }
+
     let known =
         |nodes: &Option<Vec<NodeId>>| nodes.as_deref().map_or_else(|| "N/A".to_owned(), ids);
     writeln!(
@@ -643,6 +667,7 @@ mod tests {
                 "--config",
                 &text.replace("{s}", " "),
             ];
+
             let args = OPTIONS.parse(&words.map(str::to_owned)).unwrap();
             let found = configs(&args).map(|configs| {
                 configs

@@ -131,6 +131,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
         tell!("{} (Commit:unknown)", super::KAFKA_VERSION);
         return Ok(());
     }
+
     let (command, args) = PROGRAM
         .parse(words)
         .map_err(|refusal| refusal.stop(&PROGRAM))?;
@@ -186,11 +187,13 @@ async fn list(args: &Arguments, admin: &Admin) -> Outcome {
         transactional_id_pattern: args.get("transactional-id-pattern")?.map(str::to_owned),
         ..TransactionFilter::default()
     };
+
     let listed = async { admin.list_transactions(&filter).await?.all() };
     let mut listed = listed
         .await
         .map_err(failed("Failed to list transactions"))?;
     listed.cold_sort_by_key(|listing| listing.coordinator);
+
     let row = |listing: ::client::admin::TransactionListing| {
         [
             listing.transactional_id,
@@ -320,6 +323,7 @@ async fn abort(args: &Arguments, admin: &Admin) -> Outcome {
             ));
         }
     };
+
     let what = format!(
         "Failed to abort transaction of producer {}",
         abort.producer_id
@@ -371,11 +375,13 @@ async fn find_hanging(args: &Arguments, admin: &Admin) -> Outcome {
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
         ));
     }
+
     if partition.is_some() && topic.is_none() {
         return Err(Stop::failed(
             "The --partition argument requires --topic to be provided",
         ));
     }
+
     let minutes: i32 = args.number("max-transaction-timeout")?.unwrap_or(15);
     let searched = match (topic, partition) {
         (Some(topic), Some(partition)) => vec![TopicPartition::new(topic, partition)],
@@ -443,6 +449,7 @@ async fn partitions_of(
                 .collect()
         }
     };
+
     let described = admin
         .describe_topics(&topics, DescribeTopicsOptions::default())
         .await;
@@ -497,6 +504,7 @@ async fn without_coordinated<'a>(
         .map(|listing| listing.transactional_id)
         .collect();
     let mut coordinated = BTreeSet::new();
+
     for (_, described) in admin.describe_transactions(&ids).await {
         match described {
             Ok(found) => coordinated.extend(
@@ -514,6 +522,7 @@ async fn without_coordinated<'a>(
             }
         }
     }
+
     let lost = |(at, producer): &OpenTransaction<'_>| {
         !coordinated.contains(&(producer.producer_id, (*at).clone()))
     };
@@ -534,6 +543,7 @@ mod tests {
             coordinator_epoch: None,
             transaction_start_offset: start,
         };
+
         let states = vec![
             state(1, 10, Some(5)),
             state(2, 10, None),

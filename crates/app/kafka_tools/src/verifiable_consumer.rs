@@ -135,10 +135,12 @@ impl Plan {
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)
         })?;
+
         let mut consumer = Consumer::new(&client::connect(config).await?, own);
         print_event("startup_complete", Value::Null)?;
         consumer.on_rebalance(EventPrinter);
         consumer.subscribe([self.topic.as_str()])?;
+
         let code = tokio::select! {
             read = self.read(&mut consumer) => read.map(|()| 0),
             stopped = wait_for_signal() => stopped.map_err(Stop::from),
@@ -149,6 +151,7 @@ impl Plan {
         if let Err(error) = consumer.close(self.close_timeout).await {
             complain!("WARN {}", errors::exception(&error));
         }
+
         print_event("shutdown_complete", Value::Null)?;
         match code? {
             // Kafka's tool prints this event also when it ends by itself.
@@ -180,6 +183,7 @@ impl Plan {
                 }
                 Err(error) => Some(error),
             };
+
             if let Some(error) = ended {
                 complain!(
                     "ERROR Error during processing, terminating consumer process: {}",
@@ -203,6 +207,7 @@ impl Plan {
         let counted = &records[..records.len().min(room)];
         let TopicPartition { topic, partition } = &batch.at;
         let mut events = Vec::new();
+
         if self.is_verbose {
             events.extend(counted.iter().map(|record| {
                 let fields = json!({
@@ -212,6 +217,7 @@ impl Plan {
                 ("record_data", fields)
             }));
         }
+
         let ends = counted
             .first()
             .zip(counted.last())
@@ -227,6 +233,7 @@ impl Plan {
             "records_consumed",
             json!({ "count": records.len(), "partitions": summaries }),
         ));
+
         let next = ends.map(|(_, last)| last + 1);
         Ok(BatchSummary {
             at: batch.at.clone(),
@@ -261,6 +268,7 @@ impl Plan {
         {
             return Ok(result.err());
         }
+
         let entries: Vec<Value> = offsets
             .iter()
             .map(
@@ -271,6 +279,7 @@ impl Plan {
         if let Err(error) = result {
             fields["error"] = errors::message(&error).into();
         }
+
         print_event("offsets_committed", fields)?;
         Ok(None)
     }
@@ -293,12 +302,14 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
         let message = "Options --consumer.config and --command-config are mutually exclusive.";
         return Err(ParseError::invalid(args, message).stop(&PROGRAM));
     }
+
     if args.renamed("consumer.config", "command-config") {
         tell!(
             "Option --consumer.config has been deprecated and will be removed in a future version. Use \
              --command-config instead."
         );
     }
+
     let file = args.get("command-config")?;
     let mut properties = client::read_properties(file)
         .map_err(|stop| ParseError::invalid(args, stop.message()).stop(&PROGRAM))?;
@@ -308,6 +319,7 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
         .unwrap_or("classic")
         .to_lowercase();
     set("group.protocol", &protocol);
+
     match protocol.as_str() {
         "classic" => {
             let range = "org.apache.kafka.clients.consumer.RangeAssignor";
@@ -331,6 +343,7 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
             )));
         }
     }
+
     for (option, key) in [
         ("session-timeout", "session.timeout.ms"),
         ("group-id", "group.id"),
@@ -339,6 +352,7 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
     ] {
         args.get(option)?.map(|value| set(key, value));
     }
+
     let _: Option<i32> = args.number("session-timeout")?;
     let member = args.get("group-instance-id")?.unwrap_or("1");
     let id = format!("consumer-{}-{member}", args.require("group-id")?);

@@ -102,18 +102,21 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
             format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"),
         ));
     }
+
     if args.has("producer.config") && args.has("command-config") {
         return Err(wrong(
             args,
             "Options --producer.config and --command-config are mutually exclusive.",
         ));
     }
+
     if args.renamed("producer.config", "command-config") {
         tell!(
             "Option --producer.config has been deprecated and will be removed in a future version. Use \
              --command-config instead."
         );
     }
+
     let mut properties = Pairs::from([
         (
             "bootstrap.servers".to_owned(),
@@ -158,6 +161,7 @@ impl Plan {
             run.acknowledged +=
                 u64::from(is_acknowledged.expect("it neither panics nor is cancelled")?);
         }
+
         print_event("shutdown_complete", Value::Null)?;
         let seconds = started.elapsed().as_secs_f64();
         let fields = json!({
@@ -187,6 +191,7 @@ impl Plan {
                     None => run.sent.to_string(),
                 },
             };
+
             let record = Record {
                 topic: &self.topic,
                 key: event.key.as_deref().map(str::as_bytes),
@@ -194,10 +199,12 @@ impl Plan {
                 timestamp: self.created_ms,
                 ..Record::default()
             };
+
             let sent = producer.send(record).await;
             if let Some(ms) = &mut self.created_ms {
                 *ms += i64::try_from(started.elapsed().as_millis()).unwrap_or(0);
             }
+
             run.sent += 1;
             run.waiting.spawn(async move {
                 let outcome = match sent {
@@ -207,6 +214,7 @@ impl Plan {
                 event.print_event(&outcome)?;
                 Ok(outcome.is_ok())
             });
+
             while let Some(Ok(is_acknowledged)) = run.waiting.try_join_next() {
                 run.acknowledged += u64::from(is_acknowledged?);
             }

@@ -42,12 +42,14 @@ impl Settings {
             .all(|path| is_empty(path));
         let mut options = StorageOptions::new(config.log_dirs());
         options.metadata_directory = Some(config.metadata_log_dir());
+
         let formatted = LogManager::open(options).and_then(|storage| {
             if is_new {
                 storage.format(cluster_id, config.node.node_id)?;
             }
             Ok(storage.meta_properties())
         });
+
         match formatted {
             Ok(found) => Ok(found
                 .map(|found| found.cluster_id)

@@ -68,6 +68,7 @@ impl Settings {
             ),
             ("mainstem.console.sql.url", format!("http://{sql}")),
         ];
+
         let server = console::Settings::review(
             &properties
                 .map(|(key, value)| (key.to_owned(), value))

@@ -102,6 +102,7 @@ pub fn start(settings: &Settings) -> Result<Handle, Error> {
     let (address, unserved) = reserve().map_err(|source| Error::Runtime { role: NAME, source })?;
     let mut properties = settings.flow.worker.clone();
     properties.insert("listeners".to_owned(), format!("http://{address}"));
+
     let worker = {
         let _context = threads.enter();
         let started = Connect::start_without_notices(catalogue(), &properties);

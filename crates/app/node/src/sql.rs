@@ -158,6 +158,7 @@ fn postgres_address(properties: &Properties) -> Result<Option<SocketAddr>, Refus
     else {
         return Ok(None);
     };
+
     let address = value
         .trim_start_matches("postgresql://")
         .trim_start_matches("postgres://");
@@ -209,6 +210,7 @@ pub fn start(mut settings: Settings, listener: Listener, mode: Mode) -> Result<H
         settings.postgres_listener = Some(Listener::bind(POSTGRES_NAME, address)?);
     }
     let postgres_address = settings.postgres_listener.as_ref().map(Listener::address);
+
     // Each query has connections of its own.
     storage::raise_open_file_limit();
     let is_on_demand = mode == Mode::OnDemand;
@@ -250,6 +252,7 @@ async fn run(
     });
     let postgres = postgres.unwrap_or_else(|| Box::pin(std::future::ready(Ok(()))));
     ready.send_replace(true);
+
     let rest = Box::pin(sql::rest::serve(server, listener, shutdown.requested()));
     tokio::try_join!(biased; postgres, rest)
         .map(drop)
@@ -270,6 +273,7 @@ async fn start_server(
             Some(waited) = async { Some(postgres?.wait_for_client().await) } => waited.map_err(cannot_serve)?,
         }
     }
+
     let cluster = Cluster::connect(client).await?;
     let host = Host::of_this_machine().with_registry(&properties);
     let host = Arc::new(host.map_err(|error| Error::SqlRegistry(error.message))?);
@@ -291,6 +295,7 @@ async fn start_server(
         Mode::Headless(statements) => Some(statements.as_str()),
         Mode::Interactive | Mode::OnDemand => None,
     };
+
     // The caller has shown the notices.
     Server::start_with(parts, statements, drop)
         .await

@@ -108,6 +108,7 @@ async fn sql_starts_with_its_first_client() {
     .unwrap();
     let admin = Admin::new(&cluster);
     assert!(admin.list_topics().await.unwrap().is_empty());
+
     let url = web::Url::parse(&format!("http://{sql}")).unwrap();
     assert!(
         web::Client::new()
@@ -118,6 +119,7 @@ async fn sql_starts_with_its_first_client() {
             .status
             .is_success()
     );
+
     let topics = admin.list_topics().await.unwrap();
     assert!(
         topics

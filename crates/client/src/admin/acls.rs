@@ -229,6 +229,7 @@ impl Admin {
                     response.error_code,
                     response.error_message.as_deref(),
                 )?;
+
                 let mut acls = Vec::new();
                 for resource in &response.resources {
                     let pattern = ResourcePattern {
@@ -244,6 +245,7 @@ impl Admin {
                         permission: AclPermission::from_code(acl.permission_type),
                     }));
                 }
+
                 acls.cold_sort();
                 Ok(acls)
             },
@@ -354,6 +356,7 @@ fn read_deleted(acl: &DeleteAclsMatchingAcl) -> (AclBinding, Result<(), Error>) 
         operation: AclOperation::from_code(acl.operation),
         permission: AclPermission::from_code(acl.permission_type),
     };
+
     let response = check(
         binding.to_string(),
         acl.error_code,

@@ -202,6 +202,7 @@ impl Admin {
                     };
                     (feature.name.to_string(), versions)
                 });
+
                 let finalized = response
                     .finalized_features
                     .iter()
@@ -253,6 +254,7 @@ impl Admin {
                         )
                     })
                     .collect_map();
+
                 let whole = (response.error_code, response.error_message.as_deref());
                 let responses = requested.keys.iter().map(|name| {
                     let (code, message) = match whole {

@@ -251,6 +251,7 @@ impl Admin {
                     .or_default()
                     .extend(changes.iter().map(write));
             }
+
             self.each(
                 Call::new(
                     changes.iter().map(|(resource, _)| resource.clone()),

@@ -139,11 +139,13 @@ impl Admin {
                     },
                 )
                 .await?;
+
             if !filter.protocol_types.is_empty() {
                 gathered
                     .found
                     .retain(|group| filter.protocol_types.contains(&group.protocol_type));
             }
+
             gathered.found.cold_sort();
             gathered.found.dedup();
             Ok(gathered)
@@ -248,6 +250,7 @@ fn leave_request(
             ..Default::default()
         };
     }
+
     let members = members.iter().map(|member| {
         let (member_id, group_instance_id) = match member {
             MemberRef::Member(id) => (id.into(), None),
@@ -275,6 +278,7 @@ fn read_left(
     if let ([member], true) = (requested, response.members.is_empty()) {
         return Ok(vec![(member.clone(), Ok(()))]);
     }
+
     let responses = response.members.iter().map(|left| {
         let by_instance = left
             .group_instance_id

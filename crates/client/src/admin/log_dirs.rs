@@ -148,6 +148,7 @@ impl Admin {
                         by_path.entry(path).or_default().push(&replica.partition);
                     }
                 }
+
                 let dirs = by_path
                     .into_iter()
                     .map(|(path, partitions)| AlterReplicaLogDir {
@@ -234,6 +235,7 @@ fn read_log_dir(dir: &DescribeLogDirsResult) -> LogDir {
             }
         }
     }
+
     LogDir {
         path: dir.log_dir.to_string(),
         error: check(

@@ -135,6 +135,7 @@ impl Admin {
                     .or_default()
                     .insert(at.clone(), *spec);
             }
+
             let mut listed = BTreeMap::new();
             for (version, requested) in by_version {
                 listed.extend(
@@ -217,6 +218,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<OffsetSpec>().ok(), expected, "{text}");
         }
+
         for (name, spec) in NAMES {
             assert_eq!((spec.to_string().as_str(), name.parse()), (name, Ok(spec)));
         }

@@ -86,6 +86,7 @@ impl Admin {
                 },
             )
         });
+
         let election_type = i8::from(election == ElectionType::Unclean);
         ElectLeadersRequest {
             election_type,
@@ -173,6 +174,7 @@ impl Admin {
                     response.error_code,
                     response.error_message.as_deref(),
                 )?;
+
                 let mut moving = BTreeMap::new();
                 for topic in &response.topics {
                     for p in &topic.partitions {

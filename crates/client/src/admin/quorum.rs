@@ -171,6 +171,7 @@ fn read_quorum(response: &DescribeQuorumResponse) -> Result<Quorum, Error> {
         response.error_code,
         response.error_message.as_deref(),
     )?;
+
     let partition = response
         .topics
         .iter()
@@ -182,6 +183,7 @@ fn read_quorum(response: &DescribeQuorumResponse) -> Result<Quorum, Error> {
         partition.error_code,
         partition.error_message.as_deref(),
     )?;
+
     let endpoints = response.nodes.iter().map(|node| {
         let listeners = node.listeners.iter().map(|listener| QuorumEndpoint {
             listener: listener.name.to_string(),

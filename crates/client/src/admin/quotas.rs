@@ -154,6 +154,7 @@ fn write_change(
             entity_type: kind.word().into(),
             entity_name: name.as_ref().map(Into::into),
         });
+
     let ops = values.iter().map(|(key, value)| OpData {
         key: key.into(),
         value: value.unwrap_or(0.0),

@@ -113,6 +113,7 @@ impl KnownBrokers {
         );
         self.stale_brokers |=
             has_moved || error.is_connection() || error.code() == Some(ErrorCode::NOT_CONTROLLER);
+
         match target {
             Target::Leader(at) if error.needs_metadata() => {
                 self.stale_topics.insert(at.topic.clone());
@@ -286,6 +287,7 @@ impl Admin {
                 Err(error) => fanout.record(&[item], Err(error)),
             }
         }
+
         let mut sending = Vec::new();
         for (destination, items) in batches(routed) {
             sending.push(self.send_to(destination, items, form, retry, &*exchange));
@@ -327,10 +329,12 @@ impl Admin {
                 }];
             }
         };
+
         let mut pending = Vec::new();
         for items in items.chunks((form.batch)(version).max(1)) {
             pending.push((items.to_vec(), exchange.send(&connection, items, version)));
         }
+
         let mut replies = Vec::with_capacity(pending.len());
         for (items, sent) in pending {
             let frame = match sent {
@@ -510,6 +514,7 @@ impl Admin {
             })
             .map(|at| at.topic.clone())
             .collect_set();
+
         if wanted.is_empty() {
             return BTreeMap::new();
         }
@@ -554,6 +559,7 @@ impl Admin {
                 wanted.entry(*kind).or_default().push(key.clone());
             }
         }
+
         let mut failures = BTreeMap::new();
         for (kind, keys) in wanted {
             for (key, response) in self.request_coordinators(kind, &keys, retry).await {
@@ -594,6 +600,7 @@ impl Admin {
             request,
             read,
         };
+
         for reply in self
             .send_to(Destination::Any, all, &form, retry, &exchange)
             .await
@@ -619,6 +626,7 @@ impl Admin {
             }
             _ => false,
         };
+
         if known.stale_brokers || targets.iter().any(is_missing) {
             self.cluster
                 .refresh_within(retry.remaining(), &[], OnUnknownTopic::Fail)
@@ -698,6 +706,7 @@ fn read_coordinators(
             node(key, response.node_id, response.error_code, message),
         )];
     }
+
     let responded = response.coordinators.iter().map(|found| {
         let key = found.key.to_string();
         let result = node(

@@ -217,6 +217,7 @@ mod tests {
                 iterations: 4096,
             },
         ];
+
         for responded in [[(1, 8192), (2, 4096)], [(2, 4096), (1, 8192)]] {
             let credential_infos = responded
                 .map(|(mechanism, iterations)| CredentialInfo {

@@ -212,6 +212,7 @@ impl Admin {
                         .collect_map(),
                 };
             described.extend(self.describe_from_metadata(&by_id, options).await);
+
             let ordered = topics.iter().filter_map(|topic| {
                 described
                     .remove(topic)
@@ -259,6 +260,7 @@ impl Admin {
                 },
                 Ok,
             );
+
             match page.await {
                 Ok(response) => pages.read(&response),
                 Err(error) => pages.fail(&error),
@@ -350,6 +352,7 @@ impl Admin {
             .map_while(TopicRef::name)
             .map(Into::into)
             .collect::<Vec<_>>();
+
         if version < 6 && names.len() == topics.len() {
             return DeleteTopicsRequest {
                 topic_names: names,
@@ -357,6 +360,7 @@ impl Admin {
                 ..Default::default()
             };
         }
+
         let topics = topics.iter().map(|topic| match topic {
             TopicRef::Name(name) => DeleteTopicState {
                 name: Some(name.into()),
@@ -437,6 +441,7 @@ fn creatable(topic: &NewTopic) -> CreatableTopic {
             partition_index,
             broker_ids: replicas.iter().map(|node| node.0).collect(),
         });
+
     let configs = topic
         .configs
         .iter()
@@ -474,6 +479,7 @@ fn read_created(result: &CreatableTopicResult) -> Result<CreatedTopic, Error> {
         result.error_code,
         result.error_message.as_deref(),
     )?;
+
     let of_configs = format!("configuration of topic `{}`", result.name);
     let configs = check(of_configs.as_str(), result.topic_config_error_code, None)
         .and_then(|()| {
@@ -632,6 +638,7 @@ impl Pages {
                 self.add(name, topic);
             }
         }
+
         let next = response
             .next_cursor
             .as_ref()
@@ -655,6 +662,7 @@ impl Pages {
             self.described.insert(name, Err(error));
             return;
         }
+
         let page = topic.partitions.iter().map(|p| PartitionDescription {
             index: p.partition_index,
             leader: read_node(p.leader_id),
@@ -665,6 +673,7 @@ impl Pages {
             last_known_elr: p.last_known_elr.as_deref().map(nodes),
             offline_replicas: nodes(&p.offline_replicas),
         });
+
         let known = self.described.entry(name.clone()).or_insert_with(|| {
             Ok(TopicDescription {
                 name,
@@ -674,6 +683,7 @@ impl Pages {
                 authorized_operations: authorized_operations(topic.topic_authorized_operations),
             })
         });
+
         if let Ok(description) = known {
             description.partitions.extend(page);
         }

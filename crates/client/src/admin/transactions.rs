@@ -161,6 +161,7 @@ impl Admin {
                         response.error_code,
                         None,
                     )?;
+
                     let listed =
                         response
                             .transaction_states

@@ -103,6 +103,7 @@ fn join(cluster: &Cluster, wanted: &LookupKey) -> watch::Receiver<Progress> {
         lookup.is_wanted = true;
         return lookup.progress.clone();
     }
+
     let (report, progress) = watch::channel(Progress::Looking(None));
     lookups.insert(
         wanted.clone(),
@@ -134,10 +135,12 @@ async fn look(cluster: Cluster, wanted: LookupKey, report: watch::Sender<Progres
         report.send_replace(Progress::Looking(Some(error)));
         failures += 1;
         tokio::time::sleep(cluster.config().backoff.wait(failures, rand::random())).await;
+
         let mut lookups = cluster.0.lookups.lock();
         let Some(lookup) = lookups.get_mut(&wanted) else {
             return;
         };
+
         // One receiver belongs to the map.
         if !std::mem::take(&mut lookup.is_wanted) && report.receiver_count() <= 1 {
             lookups.remove(&wanted);

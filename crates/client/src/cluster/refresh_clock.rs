@@ -88,6 +88,7 @@ mod tests {
             clock.done(start, false, 0.5);
             assert_eq!(due(&clock), pause);
         }
+
         clock.done(start, true, 0.5);
         assert_eq!(due(&clock), 1000);
         clock.want();

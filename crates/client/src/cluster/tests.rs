@@ -65,6 +65,7 @@ async fn broker(told: Option<Address>, then: ErrorCode) -> Address {
                 port: at.port(),
             }
         });
+
         let asked_before = asked_before.clone();
         fake::converse(socket, move |requested| match requested.key {
             ApiKey::ApiVersions => {
@@ -119,6 +120,7 @@ async fn member<const N: usize>(
                             port: at.port.into(),
                             ..Default::default()
                         });
+
                 let partition = MetadataResponsePartition {
                     leader_id: leader,
                     leader_epoch,
@@ -149,6 +151,7 @@ async fn a_broker_that_is_behind_is_not_asked_for_ever() {
     let behind = member(addresses.clone(), (1, 5), 13).await;
     let ahead = member(addresses.clone(), (2, 6), 13).await;
     addresses.set([behind.clone(), ahead]).unwrap();
+
     let at_once = Backoff {
         initial: Duration::ZERO,
         max: Duration::ZERO,
@@ -159,6 +162,7 @@ async fn a_broker_that_is_behind_is_not_asked_for_ever() {
     };
     let cluster = Cluster::connect(config).await.unwrap();
     let topics = ["t".into()];
+
     for _ in 0..10 {
         cluster
             .refresh(&topics, OnUnknownTopic::Fail)
@@ -189,6 +193,7 @@ async fn a_broker_that_names_none_is_not_believed_about_topics() {
     addresses.set([]).unwrap();
     let empty = member::<0>(addresses, (1, 5), 13).await;
     let config = Config::new(vec![empty]);
+
     // A second attempt would be later than the call may last.
     let backoff = Backoff {
         initial: config.api_timeout * 2,
@@ -202,6 +207,7 @@ async fn a_broker_that_names_none_is_not_believed_about_topics() {
         .await
         .unwrap_err();
     assert!(error.is_retriable(), "{error}");
+
     let admin = crate::Admin::new(&cluster);
     let error = admin
         .list_groups(&crate::admin::GroupFilter::default())
@@ -278,6 +284,7 @@ async fn a_refusal_counts_for_more_than_an_address_where_nobody_is() {
         })
     })
     .await;
+
     let sasl = Some(Sasl::Plain {
         username: "alice".to_owned(),
         password: "wrong".into(),

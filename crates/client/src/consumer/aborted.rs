@@ -39,6 +39,7 @@ impl AbortedTransactions {
         {
             self.open.insert(begun);
         }
+
         if self.open.is_empty() || !batch.attributes.is_transactional() {
             return false;
         }

@@ -246,6 +246,7 @@ pub fn topics_of(metadata: &Metadata) -> Topics {
             .filter_map(|node| rack_by_node.get(node).cloned())
             .collect_set()
     };
+
     let topics = metadata.topics.values();
     topics
         .map(|topic| {

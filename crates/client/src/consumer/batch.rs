@@ -118,10 +118,12 @@ pub(super) fn open(
     if chunk.aborted.hides(&batch) || batch.is_control() || !is_wanted {
         return Ok(None);
     }
+
     let unreadable = |error| unreadable(&chunk.at, batch.base_offset.0, &error);
     if config.check_crcs {
         batch.verify_crc().map_err(unreadable)?;
     }
+
     let records = batch.records(config.max_inflated).map_err(unreadable)?;
     Ok(Some(FetchedBatch {
         at: chunk.at.clone(),

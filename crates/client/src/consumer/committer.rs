@@ -69,6 +69,7 @@ impl CommitSequence {
             );
             newest.stored.remove(at);
         }
+
         PendingCommit {
             number,
             member,
@@ -253,6 +254,7 @@ impl Committer {
                 ErrorCode::ILLEGAL_GENERATION,
             ];
             let mut retry = self.cluster.retry();
+
             loop {
                 match self
                     .coordinator

@@ -154,11 +154,13 @@ impl Coordinator {
             instance_id: self.group.instance_id(),
             ..Default::default()
         };
+
         if is_full {
             request.rack_id = self.terms.rack.as_deref().map(Into::into);
             request.rebalance_timeout_ms = millis(self.terms.max_poll_interval);
             request.server_assignor = self.terms.remote_assignor.as_deref().map(Into::into);
         }
+
         match &heartbeat.subscription {
             None | Some(Subscription::Nothing) => {}
             Some(Subscription::Topics(topics)) => {
@@ -174,6 +176,7 @@ impl Coordinator {
                 request.subscribed_topic_regex = Some(pattern.as_ref().into());
             }
         }
+
         request.topic_partitions = heartbeat.owned.as_ref().map(|owned| {
             let topics = owned.iter();
             let topic =
@@ -183,6 +186,7 @@ impl Coordinator {
                 };
             topics.map(topic).collect()
         });
+
         let response = connection.request_in(&request, version).await?;
         self.group
             .check(response.error_code, response.error_message.as_deref())?;
@@ -197,6 +201,7 @@ impl Coordinator {
                 })
                 .collect_map()
         });
+
         let interval = u64::try_from(response.heartbeat_interval_ms)
             .unwrap_or(0)
             .max(1);
@@ -229,6 +234,7 @@ impl Coordinator {
                 .then(|| connection.send(&request(), version))
                 .transpose()
         });
+
         let Some(pending) = sent? else {
             return Ok(BTreeMap::new());
         };
@@ -239,6 +245,7 @@ impl Coordinator {
                 .find_map(|(name, known)| (*known == id).then_some(name))
         };
         let mut responses = BTreeMap::new();
+
         for topic in &response.topics {
             let name = named(TopicId(topic.topic_id)).map_or(topic.name.as_str(), |name| &**name);
             for partition in &topic.partitions {
@@ -269,6 +276,7 @@ impl Coordinator {
                     committed_metadata: Some(committed.metadata.as_str().into()),
                 });
         }
+
         let topic = |(name, partitions): (&Arc<str>, _)| OffsetCommitRequestTopic {
             name: name.as_ref().into(),
             topic_id: ids
@@ -306,6 +314,7 @@ impl Coordinator {
         for at in partitions {
             topics.entry(&at.topic).or_default().push(at.partition);
         }
+
         let mut request = OffsetFetchRequest {
             // Wait for offsets that an open transaction may still commit (KIP-447).
             require_stable: version >= FIRST_STABLE,
@@ -331,6 +340,7 @@ impl Coordinator {
                 topics: Some(topics.into_iter().map(topic).collect()),
             }];
         }
+
         let response = connection.request_in(&request, version).await?;
         let mut found = Vec::new();
         if version < FIRST_OF_MANY {
@@ -366,6 +376,7 @@ impl Coordinator {
                 }
             }
         }
+
         let mut committed = BTreeMap::new();
         for (at, code, offset, leader_epoch, metadata) in found {
             check(

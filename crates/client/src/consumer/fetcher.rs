@@ -450,6 +450,7 @@ impl Fetcher {
             if state.under_way.is_some() || state.blocked_until.is_some_and(|t| t > now) {
                 continue;
             }
+
             let topic = metadata.topics.get(&at.topic);
             let known = topic.and_then(|topic| Some((topic.id, topic.partition(at.partition)?)));
             let known = known
@@ -458,12 +459,14 @@ impl Fetcher {
                 plan.is_stale = true;
                 continue;
             };
+
             // A broker without topic ids cannot tell that the topic is another one.
             let named = if topic_id.is_none() {
                 state.topic_id
             } else {
                 Some(topic_id)
             };
+
             if state.topic_id.is_some() && state.topic_id != named {
                 // First return what was fetched of the old topic.
                 if state.is_consumed() {
@@ -478,6 +481,7 @@ impl Fetcher {
                 }
                 continue;
             }
+
             state.topic_id = named;
             match state.pending_check(now, leader_epoch) {
                 PositionCheck::None => state.checked_under = Some(leader_epoch),
@@ -501,6 +505,7 @@ impl Fetcher {
                     continue;
                 }
             }
+
             state.preferred.take_if(|(_, until)| *until <= now);
             if state
                 .preferred
@@ -513,10 +518,12 @@ impl Fetcher {
                 state.block(now, self.backoff);
                 continue;
             }
+
             let node = state.preferred.map_or(leader, |(node, _)| node);
             if self.busy.contains(&node) {
                 continue;
             }
+
             state.under_way = Some(RequestKind::Records(node));
             let target = Target {
                 at: at.clone(),
@@ -529,6 +536,7 @@ impl Fetcher {
                 .or_default()
                 .push((state.served, target));
         }
+
         for (node, mut targets) in by_node {
             self.busy.insert(node);
             targets.sort_by_key(|(served, _)| *served);
@@ -596,6 +604,7 @@ impl Fetcher {
                 events.extend(state.take(now, self.backoff, self.detour, self.served, response));
             }
         }
+
         for target in targets {
             if let Some(state) = self.partitions.get_mut(&target.at) {
                 state
@@ -618,6 +627,7 @@ impl Fetcher {
         if state.number != request.number || state.under_way != Some(RequestKind::Position) {
             return None;
         }
+
         state.under_way = None;
         let end = match response {
             Ok(end) => end,
@@ -636,6 +646,7 @@ impl Fetcher {
             state.checked_under = Some(request.leader_epoch);
             return None;
         }
+
         let at = request.at.clone();
         if let Some(consumed) = state
             .consumed
@@ -644,6 +655,7 @@ impl Fetcher {
             state.move_to(rewound, Some(consumed));
             return Some(Event::Rewound(at));
         }
+
         Some(Event::Truncated {
             at,
             number: state.number,
@@ -734,10 +746,12 @@ impl Partition {
         if leader_epoch < 0 || self.checked_under == Some(leader_epoch) {
             return PositionCheck::None;
         }
+
         if leader_epoch >= epoch {
             self.older_since = None;
             return PositionCheck::Position { epoch };
         }
+
         let since = *self.older_since.get_or_insert(now);
         if now.duration_since(since) < BEHIND {
             PositionCheck::Leader
@@ -785,6 +799,7 @@ impl Partition {
                     // First return what was fetched before.
                     return self.is_consumed().then_some(Event::Unreadable(at, error));
                 };
+
                 self.failures = 0;
                 self.fetched = Some(next);
                 self.served = served;
@@ -876,6 +891,7 @@ fn end_of(records: &[u8]) -> Option<Position> {
         if rest.len() < size {
             return end;
         }
+
         end = Some(behind);
         rest = &rest[size..];
     }

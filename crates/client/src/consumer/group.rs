@@ -111,6 +111,7 @@ impl Group {
             assignors: config.assignors.clone(),
             remote_assignor: config.remote_assignor.clone(),
         };
+
         let auto_commit = config.auto_commit_interval.map(|interval| {
             let interval = interval.min(FOREVER);
             AutoCommit {
@@ -286,6 +287,7 @@ impl Link {
                 Membership::Modern(Modern::new(settings, member_id, now))
             }
         };
+
         let polled = LastPoll::new(now);
         let on_unknown = if config.allow_auto_create_topics {
             OnUnknownTopic::Create
@@ -301,6 +303,7 @@ impl Link {
             polled.clone(),
             on_unknown,
         );
+
         let (desired_state, wished) = watch::channel(DesiredState::default());
         let (seen, view) = watch::channel(MemberStatus::default());
         let member = member_thread::spawn(member.run(wished, seen));
@@ -320,6 +323,7 @@ impl Link {
         if view.waits_for_poll {
             self.desired_state.send_modify(|_| {});
         }
+
         let (subscribed, ended) = {
             let desired = self.desired_state.borrow();
             (desired.subscribed, desired.ended)
@@ -327,12 +331,14 @@ impl Link {
         if view.ended != ended {
             return Ok(None);
         }
+
         if view.change.is_none()
             && let Some((at, MemberError(error))) = &view.failed
             && *at == subscribed
         {
             return Err((**error).clone());
         }
+
         if let Some((at, MemberError(error))) = &view.last_error
             && *at == subscribed
             && view.last_error != self.last_error
@@ -403,10 +409,12 @@ impl State {
         if group.is_commit_due(now) {
             self.commit_soon(now);
         }
+
         if let Some(link) = self.group.as_mut().and_then(|group| group.link.as_mut()) {
             // Keep the error in the queue, so that it is not lost if the call is dropped.
             self.errors.extend(link.follow(now)?);
         }
+
         let news = self.rebalance(wants_changes);
         if news.is_none() {
             self.look_for_committed();
@@ -448,6 +456,7 @@ impl State {
                     .rebalance
                     .next(standing, || fetcher.assigned().cloned().collect_set())?
             };
+
             match step {
                 Step::Commit(commit, partitions) => {
                     partitions.iter().for_each(|at| self.withhold(at));
@@ -496,6 +505,7 @@ impl State {
         if group.listener.is_none() {
             group.listener = listener;
         }
+
         let Some(CompletedChange { number, change }) = group.rebalance.listener_notified() else {
             return;
         };
@@ -506,6 +516,7 @@ impl State {
                 partitions.iter().for_each(|at| self.unassign(at));
             }
         }
+
         let link = self.group.as_ref().and_then(|group| group.link.as_ref());
         match (number, link) {
             (None, _) => self.leave_group(),

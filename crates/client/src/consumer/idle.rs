@@ -71,6 +71,7 @@ mod tests {
         assert!(idle.begin(at(5), NodeId(1)).is_none());
         idle.max_wait = Some(long);
         assert!(idle.begin(at(2), NodeId(1)).is_none());
+
         let [_, (wait, mut ended)] = [1, 2].map(|node| idle.begin(at(3), NodeId(node)).unwrap());
         idle.on_response(at(4), NodeId(1), false);
         assert!(idle.begin(at(6), NodeId(1)).is_none());

@@ -203,16 +203,19 @@ impl Member {
             {
                 classic.expect_no_id();
             }
+
             let request = self.membership.next(now);
             self.cancel_request();
             if let Some(request) = request {
                 self.ask(request);
             }
+
             self.look_at_topics(now);
             self.show(&view);
             if self.leaves && self.membership.has_left() {
                 return;
             }
+
             let refresh_at = (!self.refreshing && self.wants_topics()).then(|| self.looks_at());
             let wake_at = self
                 .membership
@@ -240,10 +243,12 @@ impl Member {
                 self.membership.complete_change(number);
             }
         }
+
         if (desired.leave || is_gone) && !self.leaves {
             self.leaves = true;
             self.membership.leave(desired.choice);
         }
+
         if self.leaves {
             return;
         }
@@ -251,6 +256,7 @@ impl Member {
             self.ended = desired.ended;
             self.membership.leave(desired.choice);
         }
+
         if desired.subscribed != self.subscribed {
             self.subscribed = desired.subscribed;
             self.reads = desired.reads.clone();
@@ -270,6 +276,7 @@ impl Member {
                 TopicSelection::Matching(pattern) => self.look_for_matching(pattern.clone()),
             }
         }
+
         if desired.rebalances != self.rebalances {
             self.rebalances = desired.rebalances;
             self.membership.rejoin("the program asked for a rebalance");
@@ -305,6 +312,7 @@ impl Member {
         let Some(number) = self.membership.in_flight_request() else {
             return;
         };
+
         let waits_for_others = matches!(
             request,
             MemberRequest::Classic(
@@ -383,6 +391,7 @@ impl Member {
                 {
                     self.retry_missing_topics(now);
                 }
+
                 match then {
                     NextStep::Nothing | NextStep::FellOut => {}
                     NextStep::FindCoordinator => self.coordinator.group().forget(),
@@ -436,14 +445,17 @@ impl Member {
             }),
             Membership::Modern(_) => self.report_topics(),
         }
+
         let failed = responses
             .iter()
             .filter_map(|(topic, response)| Some((topic, response.as_ref().err()?)));
         let (passing, refused): (Vec<_>, Vec<_>) = failed.partition(|(_, code)| code.retriable());
+
         // One of them is enough for an error message.
         if let Some((topic, code)) = refused.first() {
             self.notify(Error::refused(format!("topic `{topic}`"), code.0, None));
         }
+
         let is_watched = |topic: &Arc<str>| match &self.membership {
             Membership::Classic(classic) => classic.watched().any(|watched| watched == topic),
             Membership::Modern(_) => false,
@@ -508,11 +520,13 @@ impl Member {
         {
             self.report_topics();
         }
+
         if let Membership::Modern(modern) = &self.membership
             && modern.nameless().next().is_some()
         {
             self.refresh.want();
         }
+
         if self.refreshing || !self.wants_topics() || self.looks_at() > now {
             return;
         }
@@ -521,6 +535,7 @@ impl Member {
             self.look_for_matching(pattern.clone());
             return;
         }
+
         match &self.membership {
             Membership::Classic(classic) => {
                 let topics: Vec<Arc<str>> = classic.watched().cloned().collect();
@@ -609,6 +624,7 @@ async fn assign(
             member.metadata.clone(),
         )
     });
+
     let members: Vec<assignor::Member> = members
         .collect::<Result<_, _>>()
         .map_err(|error| unusable(crate::Chain(&error).to_string()))?;
@@ -619,6 +635,7 @@ async fn assign(
         .collect_set();
     let requested: Vec<Arc<str>> = wanted.iter().cloned().collect();
     let responses = cluster.refresh(&requested, on_unknown).await?;
+
     // The responses count, also if the client has begun anew since and knows no topic.
     let mut metadata = Metadata::clone(&cluster.metadata());
     metadata.topics.extend(
@@ -626,18 +643,21 @@ async fn assign(
             .into_iter()
             .filter_map(|(name, topic)| Some((name, topic.ok()?))),
     );
+
     let mut topics = assignor::topics_of(&metadata);
     topics.retain(|topic, _| wanted.contains(topic));
     let watched: PartitionCounts = wanted
         .iter()
         .map(|topic| (topic.clone(), topics.get(topic).map_or(0, Vec::len)))
         .collect_map();
+
     if round.keeps_assignment {
         return Ok(classic::MemberResponse::Assigned {
             assignments: Vec::new(),
             watched,
         });
     }
+
     let plan = assignor.assign(&members, &topics);
     tracing::debug!(%group, ?plan, "assigned partitions as the leader of the group");
     let encoded = plan.into_iter().map(|(member, partitions)| {
@@ -647,6 +667,7 @@ async fn assign(
         };
         Ok((member.to_string(), assignment.encode()?))
     });
+
     let assignments: Vec<(String, Bytes)> = encoded
         .collect::<Result<_, assignor::Error>>()
         .map_err(|error| unusable(crate::Chain(&error).to_string()))?;

@@ -324,17 +324,21 @@ mod tests {
         changes
             .iter()
             .for_each(|change| ownership.push(change.clone()));
+
         let begun = ownership.change().map(|(number, _)| number);
         ownership.lose();
+
         // That it carried out the first change says nothing of the loss.
         begun
             .into_iter()
             .for_each(|number| ownership.complete_change(number));
+
         let expected = Change::Lose(partitions(lost));
         assert_eq!(
             ownership.change().map(|(_, change)| change),
             Some(&expected).filter(|_| !lost.is_empty())
         );
+
         let number = ownership.change().map(|(number, _)| number);
         number
             .into_iter()

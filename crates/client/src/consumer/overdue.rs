@@ -32,6 +32,7 @@ pub(super) async fn until_leader_changes(
                         && partition.leader.is_some_and(|leader| leader != node)
                 })
         };
+
         if let Some(target) = targets.iter().find(has_moved) {
             return Error::Awaited {
                 what: format!("a response of the former leader of {}", target.at),

@@ -41,6 +41,7 @@ impl OpenChunk {
         if old.size == 0 {
             return None;
         }
+
         let error = Error::Records {
             partition: at.to_string(),
             offset: *from,
@@ -173,6 +174,7 @@ mod tests {
                 records,
             }
         };
+
         for step in steps {
             match step {
                 Push(partition) => queue.push(chunk(*partition), false),
@@ -185,6 +187,7 @@ mod tests {
                 Forget(partition) => queue.forget(&at(*partition)),
             }
         }
+
         let name =
             |one: &OpenChunk| format!("{}:{}", one.chunk.at.partition, one.chunk.records.len());
         let names =

@@ -122,6 +122,7 @@ impl Rebalance {
                     group.is_member && !loses_all && committed != CommitOutcome::NotAMember
                 }
             };
+
             if !is_replaced {
                 current.stage = Stage::TellingListener;
                 if !is_member {
@@ -129,9 +130,11 @@ impl Rebalance {
                 }
                 return Some(Step::Tell(current.change.clone()));
             }
+
             // The listener was not told of it.
             self.under_way = None;
         }
+
         let (number, change) = if self.parts {
             (None, Change::Revoke(owned()))
         } else {
@@ -151,6 +154,7 @@ impl Rebalance {
             }
             change @ Change::Assign(_) => (change, Stage::TellingListener),
         };
+
         let step = match (&change, stage) {
             (Change::Revoke(partitions), Stage::Committing(commit)) => {
                 Step::Commit(commit, partitions.clone())

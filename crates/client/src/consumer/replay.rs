@@ -89,6 +89,7 @@ impl Replay {
         const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
         self.consumer.state().reset_halted();
         self.add_partitions().await?;
+
         let mut ends = self.ends().await?;
         while !self.has_reached(&mut ends) {
             let has_ended = |state: &State| ends.last().is_some_and(|end| is_reached(state, end));
@@ -147,6 +148,7 @@ impl Replay {
                         .map(|at| (at, Start::Earliest)),
                 );
             }
+
             if new.is_empty() {
                 Ok(())
             } else {

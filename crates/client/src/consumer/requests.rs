@@ -48,6 +48,7 @@ pub(super) async fn fetch(
         LAST_WITH_NAMES
     })?;
     let mut may_repeat = true;
+
     loop {
         let request = request(
             config,
@@ -63,11 +64,13 @@ pub(super) async fn fetch(
         if code == ErrorCode::NONE {
             return Ok(read(response, session));
         }
+
         if code == ErrorCode::FETCH_SESSION_ID_NOT_FOUND {
             session.lose();
         } else {
             session.begin_anew();
         }
+
         if !may_repeat || !is_about_session(code) {
             return Err(Error::refused("fetch", code.0, None));
         }
@@ -118,6 +121,7 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
         session_epoch: fetch.epoch,
         ..Default::default()
     };
+
     if let Some(rack) = config
         .rack
         .as_deref()
@@ -125,6 +129,7 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
     {
         request.rack_id = rack.into();
     }
+
     // Keep the order of the partitions. It says whose turn it is.
     for target in &fetch.said {
         let name = target.at.topic.as_ref();
@@ -140,6 +145,7 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
                 partitions: Vec::new(),
             });
         }
+
         let Some(topic) = request.topics.last_mut() else {
             continue;
         };
@@ -151,6 +157,7 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
             ..Default::default()
         });
     }
+
     for (at, topic_id) in &fetch.forgotten {
         let name = at.topic.as_ref();
         let forgotten = &mut request.forgotten_topics_data;
@@ -164,6 +171,7 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
                 partitions: Vec::new(),
             });
         }
+
         let Some(topic) = forgotten.last_mut() else {
             continue;
         };
@@ -181,6 +189,7 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
         throttled,
     };
     let mut has_strangers = false;
+
     for topic in response.responses {
         let topic_id = TopicId(topic.topic_id);
         for p in topic.partitions {
@@ -188,6 +197,7 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
                 has_strangers = true;
                 continue;
             };
+
             let leader = NodeId(p.current_leader.leader_id);
             if leader.0 >= 0 {
                 let leader_epoch = p.current_leader.leader_epoch;
@@ -197,6 +207,7 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
                     leader_epoch,
                 });
             }
+
             let aborted = p.aborted_transactions.unwrap_or_default();
             fetched.responses.push(PartitionResponse {
                 at,
@@ -216,6 +227,7 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
             });
         }
     }
+
     let named: BTreeSet<&TopicPartition> = fetched
         .responses
         .iter()
@@ -284,12 +296,14 @@ async fn request_epoch_ends(
             leader_epoch: next_request.epoch,
         });
     }
+
     let request = OffsetForLeaderEpochRequest {
         replica_id: -1,
         topics,
     };
     let response = cluster.node(node).await?.request(&request).await?;
     let mut responses = BTreeMap::new();
+
     for topic in response.topics {
         for p in topic.partitions {
             let at = TopicPartition::new(topic.topic.as_str(), p.partition);

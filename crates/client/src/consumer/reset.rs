@@ -57,6 +57,7 @@ impl State {
                 }
             }
         }
+
         if !again.is_empty() {
             self.begin_after(failures + 1, again);
         }
@@ -93,10 +94,12 @@ impl State {
             Err(error) if is_transient(&error) => return,
             Err(error) => return self.errors.push_back(error),
         };
+
         // The offset may have been written since the broker responded.
         if (earliest..=latest).contains(&offset) {
             return;
         }
+
         match self.on_gap() {
             OnOutOfRange::Earliest => self.seek_from(at, number, earliest.into()),
             OnOutOfRange::Latest => self.seek_from(at, number, latest.into()),

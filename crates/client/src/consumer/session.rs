@@ -58,10 +58,12 @@ impl Session {
             self.begin_anew();
             self.with_ids = with_ids;
         }
+
         if self.epoch == OPENS {
             self.partitions.clear();
             self.topics.clear();
         }
+
         self.rounds += 1;
         let mut said = Vec::new();
         let mut forgotten = Vec::new();
@@ -72,6 +74,7 @@ impl Session {
                 leader_epoch: target.leader_epoch,
                 round: self.rounds,
             };
+
             match self.partitions.get_mut(&target.at) {
                 Some(known) => {
                     let is_replaced = known.topic_id != now.topic_id;
@@ -95,12 +98,14 @@ impl Session {
             }
             said.push(target);
         }
+
         if self.partitions.len() > targets.len() {
             let gone = self
                 .partitions
                 .extract_if(|_, known| known.round != self.rounds);
             forgotten.extend(gone.map(|(at, known)| (at, known.topic_id)));
         }
+
         forgotten.cold_sort();
         Fetch {
             id: self.id,
@@ -229,12 +234,14 @@ mod tests {
             for target in &fetch.said {
                 shown += &format!(" {}@{}", target.at.partition, target.offset);
             }
+
             for (at, topic_id) in &fetch.forgotten {
                 shown += &format!(" -{}", at.partition);
                 if *topic_id != self.topic_id {
                     shown += "(old)";
                 }
             }
+
             assert_eq!(shown, expected);
             match says {
                 Responds(session_id, partitions) => {

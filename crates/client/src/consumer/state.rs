@@ -96,6 +96,7 @@ impl State {
             metadata_max_age,
             ..
         } = *cluster.config();
+
         // A broker holds a fetch back until it has records, so fetches need their own connections.
         let own = cluster.with_own_connections();
         Self {
@@ -233,10 +234,12 @@ impl State {
                 self.work();
                 continue;
             };
+
             let Some(next) = opened.next() else {
                 self.queue.close();
                 continue;
             };
+
             let chunk = &mut opened.chunk;
             let (error, behind) = match next {
                 Ok(batch) => {
@@ -258,6 +261,7 @@ impl State {
                 }
                 Err(failed) => failed,
             };
+
             let at = chunk.at.clone();
             self.cannot_read(&at, error, behind);
         }
@@ -316,6 +320,7 @@ impl State {
         while let Some(done) = self.jobs.try_join_next() {
             self.take(now, done);
         }
+
         if self.queue.bytes() < self.config.prefetch.max(1) {
             let plan = self.fetcher.plan(now, &self.cluster.metadata());
             if self.idle.max_wait.is_some() && !self.fetcher.is_all_requested() {
@@ -332,6 +337,7 @@ impl State {
             }
             plan.lost.into_iter().for_each(|event| self.handle(event));
         }
+
         if !self.refreshing && self.refresh.due_at() <= now {
             self.refreshing = true;
             let topics: Vec<Arc<str>> = self.fetcher.topics().into_iter().collect();
@@ -358,6 +364,7 @@ impl State {
         } else {
             Some(self.refresh.due_at())
         };
+
         // A waiting call counts as polling. Tell the group long before it would remove this member.
         let polls_at = self
             .group
@@ -398,6 +405,7 @@ impl State {
         let may_resume = self
             .paused_at
             .is_some_and(|at| now.saturating_duration_since(at) < SHORT_WAITS_END_AFTER);
+
         if may_resume
             && config.min_bytes <= 1
             && config.max_wait > SHORT_WAIT
@@ -405,6 +413,7 @@ impl State {
         {
             Arc::make_mut(&mut config).max_wait = SHORT_WAIT;
         }
+
         let mut session = self.sessions.take(node);
         self.jobs.spawn(boxed(async move {
             let sent_at = Instant::now();
@@ -419,6 +428,7 @@ impl State {
                     None => fetch(&cluster, &config, node, &targets, &mut session).await,
                 }
             };
+
             let result = tokio::select! {
                 biased;
                 result = fetching => result,
@@ -461,6 +471,7 @@ impl State {
                     result.as_ref().ok().map(|fetched| fetched.throttled),
                 );
                 self.sessions.give_back(node, session);
+
                 let events = match result {
                     Ok(fetched) => {
                         let events =

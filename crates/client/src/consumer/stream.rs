@@ -229,12 +229,14 @@ mod tests {
             };
             builder.append(&record).unwrap();
         }
+
         let whole = RecordBatch::parse(builder.build()).unwrap();
         let mut kept = BatchBuilder::replacing(whole.header());
         let records = whole.records(1000).unwrap();
         for record in records.iter().take(usize::try_from(count - gone).unwrap()) {
             kept.keep(&record.unwrap()).unwrap();
         }
+
         let bytes = kept.build();
         let mut chunk = Chunk {
             at: TopicPartition::new("t", 0),
@@ -244,6 +246,7 @@ mod tests {
             aborted: AbortedTransactions::default(),
             records: bytes.clone(),
         };
+
         let batch = RecordBatch::parse(bytes).unwrap();
         open(&mut chunk, batch, &Config::default())
             .unwrap()
@@ -262,6 +265,7 @@ mod tests {
                 leader_epoch: Some(4)
             }
         );
+
         let records: Vec<_> = batch.into_records().map(Result::unwrap).collect();
         assert_eq!(
             records

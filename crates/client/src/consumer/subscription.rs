@@ -163,6 +163,7 @@ impl Consumer {
                         .is_ok()
                 };
             }
+
             let Some((group, link)) = self.state().group.as_mut().map(Group::end) else {
                 return Ok(());
             };
@@ -173,6 +174,7 @@ impl Consumer {
             let awaited = || Error::Awaited {
                 what: format!("the end of the membership in group `{group}`"),
             };
+
             if let Some(member) = link
                 && tokio::time::timeout_at(deadline.into(), member)
                     .await
@@ -180,6 +182,7 @@ impl Consumer {
             {
                 return Err(late(awaited()));
             }
+
             if in_time {
                 Ok(())
             } else {

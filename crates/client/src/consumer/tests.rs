@@ -162,6 +162,7 @@ fn bounds(request: &ListOffsetsRequest, ends: &mut VecDeque<i64>) -> ListOffsets
         (0, _) => HIGH_WATERMARK,
         _ => LAST_STABLE_OFFSET,
     };
+
     let partition = |requested: &protocol::list_offsets::request::ListOffsetsPartition| {
         let partition_index = requested.partition_index;
         let offset = offset(requested.partition_index, requested.timestamp);
@@ -171,6 +172,7 @@ fn bounds(request: &ListOffsetsRequest, ends: &mut VecDeque<i64>) -> ListOffsets
             ..Default::default()
         }
     };
+
     let partitions = request.topics[0].partitions.iter().map(partition).collect();
     let topic = ListOffsetsTopicResponse {
         name: "t".into(),
@@ -252,6 +254,7 @@ fn response(reply: Reply, script: &mut Script) -> FetchResponse {
             )
         }
     };
+
     let topic = FetchableTopicResponse {
         topic: "t".into(),
         topic_id: ID.0,
@@ -287,6 +290,7 @@ fn read_log(script: &mut Script, request: &FetchRequest) -> FetchResponse {
             ..Default::default()
         }
     };
+
     let partitions = requested.map(partition).collect();
     let topic = FetchableTopicResponse {
         topic: "t".into(),
@@ -316,6 +320,7 @@ async fn consumer(script: &Shared, fetch_version: i16, on_out_of_range: OnOutOfR
         .fresh_topic("t", OnUnknownTopic::Fail)
         .await
         .unwrap();
+
     let consumer = Consumer::new(
         &cluster,
         Config {
@@ -323,6 +328,7 @@ async fn consumer(script: &Shared, fetch_version: i16, on_out_of_range: OnOutOfR
             ..Default::default()
         },
     );
+
     for partition in [0, 1] {
         consumer.state().place(at(partition), Some(0.into()), None);
     }
@@ -343,6 +349,7 @@ fn check(fetch_version: i16, replies: &[Reply], expected: &[&str]) {
         let until =
             |count: usize| move |script: &Shared| script.lock().unwrap().requested.len() >= count;
         let deadline = Instant::now() + Duration::from_secs(30);
+
         while !until(replies.len())(&script) {
             assert!(
                 Instant::now() < deadline,
@@ -351,6 +358,7 @@ fn check(fetch_version: i16, replies: &[Reply], expected: &[&str]) {
             );
             consumer.poll(Duration::from_millis(5)).await.unwrap();
         }
+
         drop(consumer);
         while !until(expected.len())(&script) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -435,6 +443,7 @@ async fn a_cut_log_is_reset_or_an_error() {
             .unwrap()
             .replies
             .extend([Reply::Full(7), Reply::Records(7, 0), moved]);
+
         let mut consumer = consumer(&script, LATEST, policy).await;
         let deadline = Instant::now() + Duration::from_secs(30);
         let outcome = loop {
@@ -466,6 +475,7 @@ async fn the_longest_time_is_no_limit() {
         .unwrap()
         .replies
         .extend([Reply::Full(7), Reply::Records(7, 0)]);
+
     let longest = Duration::MAX;
     let client = ClientConfig {
         connect_timeout: longest,
@@ -476,11 +486,13 @@ async fn the_longest_time_is_no_limit() {
         max_idle: Some(longest),
         ..ClientConfig::new(vec![broker(script, LATEST).await])
     };
+
     let cluster = Cluster::connect(client).await.unwrap();
     cluster
         .fresh_topic("t", OnUnknownTopic::Fail)
         .await
         .unwrap();
+
     let config = Config {
         group_id: Some("g".to_owned()),
         auto_commit_interval: Some(longest),
@@ -494,6 +506,7 @@ async fn the_longest_time_is_no_limit() {
         .close(longest)
         .await
         .unwrap();
+
     let mut sharing = crate::ShareConsumer::new(&cluster, crate::share::Config::default());
     let polled = tokio::time::timeout(Duration::from_millis(1), sharing.poll(longest)).await;
     assert!(polled.is_err());
@@ -586,6 +599,7 @@ async fn a_poll_waits_unless_the_end_is_reached() {
             false,
         ),
     ];
+
     for (number, (change, waits)) in changes.iter().enumerate() {
         let mut consumer = consumer(&Shared::default(), LATEST, OnOutOfRange::Fail).await;
         [0, 1]
@@ -660,16 +674,19 @@ async fn a_beginning_is_asked_for_until_it_is_known() {
         })
         .await
         .unwrap();
+
         if topic_errors.is_empty() {
             cluster
                 .fresh_topic("t", OnUnknownTopic::Fail)
                 .await
                 .unwrap();
         }
+
         script.lock().unwrap().topic_errors.extend(&topic_errors);
         script.lock().unwrap().offset_errors.extend(&offset_errors);
         let mut consumer = Consumer::new(&cluster, Config::default());
         consumer.state().place(at(0), None, None);
+
         let began = Instant::now();
         consumer.state().begin(vec![(at(0), Start::Earliest)]);
         while consumer.position(&at(0)).is_none() {
@@ -680,8 +697,10 @@ async fn a_beginning_is_asked_for_until_it_is_known() {
             );
             consumer.poll(Duration::from_millis(5)).await.unwrap();
         }
+
         assert_eq!(consumer.position(&at(0)).unwrap().offset, 0);
         assert!(script.lock().unwrap().offset_errors.is_empty());
+
         // A pause may be shorter by a fifth.
         assert!(
             topic_errors.len() == 3 || began.elapsed() >= PAUSE * 3 * 4 / 5,

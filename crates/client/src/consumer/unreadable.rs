@@ -106,6 +106,7 @@ mod tests {
                 "{partition} {offset}"
             );
         }
+
         assert_eq!(unreadable.ways_on(), [(at(0), Position::from(6))]);
         unreadable.forget(&at(0));
         assert_eq!(

@@ -166,6 +166,7 @@ impl Classic {
         if matches!(self.state, State::AwaitingId | State::Leaving) {
             return;
         }
+
         let is_static = self.settings.instance_id.is_some();
         let leaves = choice.map_or(!is_static, |choice| choice == Leave::Yes);
         self.timeout.succeeded();
@@ -178,6 +179,7 @@ impl Classic {
             State::Joining => State::AwaitingId,
             _ => State::Away,
         };
+
         if self.state == State::AwaitingId {
             return;
         }
@@ -383,6 +385,7 @@ impl Classic {
             self.finish_leaving();
             return NextStep::Nothing;
         }
+
         match error.code() {
             Some(ErrorCode::UNKNOWN_MEMBER_ID) => {
                 self.timeout.failed_once(now);
@@ -408,6 +411,7 @@ impl Classic {
             }
             _ => {}
         }
+
         let kind = match (requested, error.code()) {
             // Like no response, this says nothing about the member.
             (MemberRequest::Heartbeat(_), Some(ErrorCode::UNKNOWN_SERVER_ERROR)) => {
@@ -415,6 +419,7 @@ impl Classic {
             }
             _ => failure(&error),
         };
+
         let then = match kind {
             Failure::Coordinator => NextStep::FindCoordinator,
             Failure::Passing => NextStep::Nothing,
@@ -426,6 +431,7 @@ impl Classic {
             }
         };
         self.timeout.failed(now);
+
         match requested {
             MemberRequest::Join(_) => self.state = State::Outside,
             // The round may have continued without this member. Joining again shows that.

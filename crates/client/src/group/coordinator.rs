@@ -160,12 +160,14 @@ impl Coordinator {
                 .collect(),
             reason: Some(joining.reason.as_ref().into()),
         };
+
         let version = connection.version_of::<JoinGroupRequest>(i16::MAX)?;
         let pending = connection.send(&request, version)?;
         let asks_for_id = version >= FIRST_WITH_ID_REQUIRED
             && joining.identity.member_id.is_empty()
             && request.group_instance_id.is_none();
         self.owes_member_id.store(asks_for_id, Ordering::Relaxed);
+
         let response = pending
             .waiting_also(self.terms.rebalance_timeout)
             .response()
@@ -175,6 +177,7 @@ impl Coordinator {
                 response.member_id.as_str().to_owned(),
             ));
         }
+
         self.check(response.error_code, None)?;
         let leads = response.leader == response.member_id;
         let members = response.members.into_iter().map(|member| JoinedMember {
@@ -206,6 +209,7 @@ impl Coordinator {
                     member_id: member_id.into(),
                     assignment,
                 });
+
         let request = SyncGroupRequest {
             group_id: self.terms.group.as_ref().into(),
             generation_id: round.generation,
@@ -215,6 +219,7 @@ impl Coordinator {
             protocol_name: Some(round.protocol.as_str().into()),
             assignments: assignments.collect(),
         };
+
         let connection = self.connection().await?;
         let version = connection.version_of::<SyncGroupRequest>(i16::MAX)?;
         let pending = connection.send(&request, version)?;
@@ -235,6 +240,7 @@ impl Coordinator {
         };
         let connection = self.connection().await?;
         let version = connection.version_of::<HeartbeatRequest>(i16::MAX)?;
+
         // Nothing else uses this connection meanwhile. If the coordinator is silent for longer, look for another one
         // while the session still lasts.
         let in_time = self.terms.session_timeout / 3 * 2;
@@ -268,6 +274,7 @@ impl Coordinator {
             group_id: self.terms.group.as_ref().into(),
             ..Default::default()
         };
+
         if version < FIRST_OF_MANY {
             request.member_id = member_id.into();
         } else {
@@ -277,6 +284,7 @@ impl Coordinator {
                 reason: Some(self.terms.leaves_because.into()),
             }];
         }
+
         let response = connection.request_in(&request, version).await?;
         self.check(response.error_code, None)
     }

@@ -164,6 +164,7 @@ impl Heartbeats {
             self.stop();
             return Outcome::Left;
         }
+
         match result {
             Ok(Response {
                 epoch,
@@ -190,6 +191,7 @@ impl Heartbeats {
             self.join();
             return Outcome::Fenced;
         }
+
         self.backoff.failed(now);
         match failure(&error) {
             Failure::Coordinator => Outcome::Retry(NextStep::FindCoordinator),
@@ -261,6 +263,7 @@ mod tests {
         let (mut member, number) = stable(now);
         member.leave(STATIC_LEAVE_EPOCH);
         assert_eq!(member.send(), STATIC_LEAVE_EPOCH);
+
         let late = Response {
             epoch: 8,
             interval: INTERVAL,

@@ -252,6 +252,7 @@ impl StreamsMember {
             rebalance_timeout: config.rebalance_timeout.min(FOREVER),
             leaves_because: "the member was closed",
         };
+
         let member_id = base::TopicId(uuid::Uuid::new_v4()).to_string();
         let machine = Machine::new(cluster.config().backoff, member_id);
         let (commands, command_receiver) = mpsc::unbounded_channel();
@@ -274,6 +275,7 @@ impl StreamsMember {
             lease,
             jobs: JoinSet::new(),
         };
+
         let task = member_thread::spawn(task.run());
         Self {
             commands,
@@ -371,6 +373,7 @@ impl Task {
                     (number, now, reply)
                 }));
             }
+
             self.identity.send_if_modified(|seen| {
                 let now = self.machine.identity();
                 let is_news = *seen != now;
@@ -383,6 +386,7 @@ impl Task {
             if is_gone && self.machine.is_away() {
                 return;
             }
+
             let wake_at = self.machine.wake_at(now);
             tokio::select! {
                 order = self.commands.recv(), if !is_gone => match order {
@@ -438,11 +442,13 @@ impl Requests {
             shutdown_application: heartbeat.shuts_down,
             ..Default::default()
         };
+
         if let Some(tasks) = &heartbeat.tasks {
             request.active_tasks = Some(task_ids(&tasks.active));
             request.standby_tasks = Some(task_ids(&tasks.standby));
             request.warmup_tasks = Some(task_ids(&tasks.warmup));
         }
+
         if heartbeat.epoch == super::heartbeat::JOIN_EPOCH {
             let config = &self.config;
             request.rebalance_timeout_ms = millis(config.rebalance_timeout);
@@ -463,6 +469,7 @@ impl Requests {
                     .collect(),
             });
         }
+
         /// Brokers without this version refuse a heartbeat with offsets.
         const FIRST_WITH_OFFSETS: i16 = 1;
         let version = connection.version_of::<StreamsGroupHeartbeatRequest>(i16::MAX)?;
@@ -475,6 +482,7 @@ impl Requests {
             request.task_offsets = Some(task_offsets(tasks, |task| Some(task.offset_sum)));
             request.task_end_offsets = Some(task_offsets(tasks, |task| task.end_offset_sum));
         }
+
         let response = connection.request_in(&request, version).await?;
         self.coordinator
             .check(response.error_code, response.error_message.as_deref())?;
@@ -491,6 +499,7 @@ impl Requests {
                 kind: StreamsStatusKind::of(status.status_code),
                 detail: status.status_detail.to_string(),
             });
+
         let endpoints = response.partitions_by_user_endpoint.map(|endpoints| {
             let partitions =
                 |topics: Vec<protocol::streams_group_heartbeat::response::TopicPartition>| {
@@ -503,6 +512,7 @@ impl Requests {
                     });
                     each.collect()
                 };
+
             let endpoints = endpoints.into_iter().map(|one| EndpointPartitions {
                 endpoint: Address {
                     host: one.user_endpoint.host.to_string(),
@@ -587,8 +597,10 @@ fn subtopology(subtopology: &Subtopology) -> request::Subtopology {
         };
         infos.into_iter().map(info).collect::<Vec<_>>()
     };
+
     let names = |names: &BTreeSet<String>| names.iter().map(|name| name.as_str().into()).collect();
     let repartition_source_topics = infos(&subtopology.repartition_source_topics);
+
     // Groups name topics by their place in the two lists of sources.
     let places = |group: &BTreeSet<String>, is_in: &dyn Fn(&str) -> Option<usize>| -> Vec<i16> {
         group

@@ -124,11 +124,13 @@ impl Task {
             if !self.coordinator.owes_member_id() {
                 self.member.expect_no_id();
             }
+
             self.cancel_request();
             self.ask(now);
             if is_gone && self.member.is_away() {
                 return;
             }
+
             self.member.align_heartbeat(*ORIGIN);
             let wake_at = self.member.wake_at(now);
             tokio::select! {
@@ -193,6 +195,7 @@ impl Task {
                 requested @ Preparation::Asked(_) => self.preparation = requested,
             }
         }
+
         if let Some(request) = self.member.next(now) {
             self.begin(request, Protocols::new());
         }
@@ -204,6 +207,7 @@ impl Task {
         let Some(number) = self.member.in_flight_request() else {
             return;
         };
+
         let waits_for_others =
             matches!(request, MemberRequest::Join(_) | MemberRequest::Sync { .. });
         let coordinator = self.coordinator.clone();
@@ -261,6 +265,7 @@ impl Task {
         if let Some(open) = open {
             self.renew(open.sent, requested, &response);
         }
+
         let error = match response {
             Ok(MemberResponse::Joined(JoinOutcome::MemberId(member_id))) => {
                 return self.member.is_named(member_id);
@@ -280,6 +285,7 @@ impl Task {
             Ok(MemberResponse::Alive | MemberResponse::Left) => return self.member.is_alive(),
             Err(error) => error,
         };
+
         let reason = crate::Chain(&error).to_string();
         match self.member.failed(now, requested, error) {
             NextStep::Nothing => {}

@@ -191,6 +191,7 @@ impl Accumulator {
                 at
             }
         };
+
         let queues = &mut self.topics[at];
         if queues.topic.id != topic.id {
             // The topic was deleted and created again. Its brokers do not know the producer.
@@ -199,6 +200,7 @@ impl Accumulator {
                 .iter_mut()
                 .for_each(|queue| queue.is_known_to_broker = false);
         }
+
         // Keep the queues of partitions that are gone. They may have batches.
         let count = queues.partitions.len().max(topic.partitions.len());
         queues
@@ -296,15 +298,18 @@ impl Accumulator {
                 .map_or(Err(Error::NotInTransaction), Transactions::check_open);
             open.map_err(AppendError::Failed)?;
         }
+
         let size = BatchBuilder::size_of_record(&addressed.record);
         let limit = self.config.max_request_size;
         if size > limit {
             return Err(AppendError::Failed(Error::RecordTooLarge { size, limit }));
         }
+
         let at = self.place_of(addressed.topic).ok_or(AppendError::Unknown)?;
         if !self.memory.admits(size, entry) {
             return Err(AppendError::Full { size });
         }
+
         let queues = &mut self.topics[at];
         let partition = queues.choose(addressed, size, &self.config, &self.silent)?;
         let queue = &mut queues.partitions[partition];
@@ -319,6 +324,7 @@ impl Accumulator {
             ));
             wake = true;
         }
+
         if queue
             .open
             .as_ref()
@@ -327,6 +333,7 @@ impl Accumulator {
             queue.close_open();
             wake = true;
         }
+
         if queue.open.is_none() {
             let delivery = BatchDelivery::new(queues.topic.name.clone(), partition as i32);
             let order = queue.take_order();
@@ -340,6 +347,7 @@ impl Accumulator {
             if self.transactions.is_some() {
                 empty = empty.transactional();
             }
+
             let created = now();
             queue.open = Some(Batch::new(delivery, order, created, empty));
             queues.last_used = Some(created);
@@ -348,6 +356,7 @@ impl Accumulator {
             }
             wake = true;
         }
+
         let open = queue.open.as_mut().expect("it was opened above");
         let before = open.size();
         let delivery = open
@@ -362,6 +371,7 @@ impl Accumulator {
             queue.close_open();
             wake = true;
         }
+
         if let Some(entry) = entry {
             self.memory.leave(entry);
         }
@@ -460,6 +470,7 @@ impl Accumulator {
             // No handle is left that could abort it.
             transactions.abort_unheld();
         }
+
         if let Some(reason) = transactions.gives_up() {
             let all = self
                 .transactions
@@ -477,6 +488,7 @@ impl Accumulator {
                 self.end(batch, Err(reason.clone()));
             }
         }
+
         let undelivered = !self.is_idle();
         self.transactions.as_mut()?.next(now, undelivered)
     }

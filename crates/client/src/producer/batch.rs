@@ -130,6 +130,7 @@ impl Batch {
                 ..Self::new(delivery, order, self.created, empty)
             }
         };
+
         let half = self.entries / 2;
         let mut parts = [part(self.order, half), part(self.order + half, half)];
         let mut headers = Vec::new();
@@ -149,6 +150,7 @@ impl Batch {
             };
             part.append(&record).expect("it was in a larger batch");
         }
+
         if let Some(stamp) = self.stamp {
             let behind = sequence_after(stamp.base_sequence, parts[0].record_count);
             parts[0].stamp = Some(stamp);
@@ -157,6 +159,7 @@ impl Batch {
                 ..stamp
             });
         }
+
         self.delivery.split(vec![
             Part {
                 first: 0,
@@ -185,6 +188,7 @@ impl Batch {
             };
             self.contents = Contents::Built(builder.build(), self.stamp);
         }
+
         let Contents::Built(bytes, built_with) = &self.contents else {
             unreachable!("it was built above")
         };
@@ -221,6 +225,7 @@ mod tests {
             },
             base_sequence,
         };
+
         let delivery = BatchDelivery::new("t".into(), 0);
         let mut batch = Batch::new(
             delivery,
@@ -228,6 +233,7 @@ mod tests {
             Instant::now(),
             BatchBuilder::new(Compression::Lz4),
         );
+
         for _ in 0..10 {
             let record = NewRecord {
                 timestamp: 5,
@@ -236,6 +242,7 @@ mod tests {
             };
             batch.append(&record).unwrap();
         }
+
         for expected in [stamp(0, 40), stamp(1, 0), stamp(1, 0)] {
             batch.stamp = Some(expected);
             let sent = RecordBatch::parse(batch.encode().into_bytes()).unwrap();

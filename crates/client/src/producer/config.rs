@@ -280,6 +280,7 @@ mod tests {
             })
         })
         .await;
+
         let cluster = Cluster::connect(ClientConfig::new(vec![address]))
             .await
             .unwrap();
@@ -298,6 +299,7 @@ mod tests {
             })
             .await
             .unwrap();
+
         let ended = tokio::time::timeout(Duration::from_secs(5), sent.wait())
             .await
             .expect("it ends in time");
@@ -330,6 +332,7 @@ mod tests {
             availability_timeout: Some(Duration::MAX),
             ..Config::default()
         };
+
         let resolved = config.resolved();
         assert_eq!((resolved.max_request_size, resolved.batch_size), (1, 1));
         let now = Instant::now();

@@ -108,8 +108,10 @@ impl RequestContext {
         } else {
             request.key = key.into();
         }
+
         let response = connection.request_in(&request, version).await?;
         let subject = || format!("coordinator of `{key}`");
+
         // Before version 4, the response has one response and no list.
         let Some(found) = response.coordinators.first() else {
             check(
@@ -119,6 +121,7 @@ impl RequestContext {
             )?;
             return Ok(CoordinatorResponse::Coordinator(NodeId(response.node_id)));
         };
+
         check(subject(), found.error_code, found.error_message.as_deref())?;
         Ok(CoordinatorResponse::Coordinator(NodeId(found.node_id)))
     }
@@ -164,6 +167,7 @@ impl RequestContext {
             v3_and_below_topics: topics.collect(),
             ..Default::default()
         };
+
         let version = connection.version_of::<AddPartitionsToTxnRequest>(LAST_ADD_PARTITIONS)?;
         let response = connection.request_in(&request, version).await?;
         let topics = response.results_by_topic_v3_and_below.iter();
@@ -218,6 +222,7 @@ impl RequestContext {
             };
             (at, partition)
         }));
+
         let topics = by_topic
             .into_iter()
             .map(|(name, partitions)| TxnOffsetCommitRequestTopic {
@@ -225,6 +230,7 @@ impl RequestContext {
                 partitions,
                 ..Default::default()
             });
+
         let request = TxnOffsetCommitRequest {
             transactional_id: self.transactional_id.as_ref().into(),
             group_id: group.group_id.as_str().into(),
@@ -235,6 +241,7 @@ impl RequestContext {
             group_instance_id: group.instance_id.as_deref().map(Into::into),
             topics: topics.collect(),
         };
+
         let version = connection.version_of::<TxnOffsetCommitRequest>(cap)?;
         let response = connection.request_in(&request, version).await?;
         let responses = response.topics.iter().flat_map(|topic| {
@@ -266,6 +273,7 @@ impl RequestContext {
         let version = connection.version_of::<EndTxnRequest>(cap)?;
         let response = connection.request_in(&request, version).await?;
         check(self.subject(), response.error_code, None)?;
+
         let next = Identity {
             id: ProducerId(response.producer_id),
             epoch: ProducerEpoch(response.producer_epoch),

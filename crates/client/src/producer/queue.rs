@@ -131,6 +131,7 @@ impl PartitionQueue {
         if rules.numbered && !self.is_known_to_broker && !self.in_flight.is_empty() {
             return SendReadiness::No;
         }
+
         let is_full = self.in_flight.len() >= rules.max_in_flight;
         if let Some(again) = self.retry.front() {
             let later_is_out = self
@@ -147,6 +148,7 @@ impl PartitionQueue {
                 SendReadiness::No
             };
         }
+
         let follows = rules.identity.is_none() || rules.identity == self.identity;
         if self.gap != Gap::None || !follows || is_full {
             return SendReadiness::No;
@@ -154,6 +156,7 @@ impl PartitionQueue {
         if !self.closed.is_empty() {
             return SendReadiness::Now;
         }
+
         match &self.open {
             None => SendReadiness::No,
             Some(open) if open.created + rules.linger <= rules.now => SendReadiness::Now,
@@ -179,6 +182,7 @@ impl PartitionQueue {
             }
         };
         batch.attempts += 1;
+
         let at = self
             .in_flight
             .partition_point(|flying| flying.order < batch.order);
@@ -325,6 +329,7 @@ impl PartitionQueue {
                 expired.extend(waiting.pop_front());
             }
         }
+
         if self
             .open
             .as_ref()
@@ -332,6 +337,7 @@ impl PartitionQueue {
         {
             expired.extend(self.open.take());
         }
+
         expired.iter().for_each(|batch| self.record_expired(batch));
         expired
     }

@@ -149,6 +149,7 @@ fn metadata(port: u16, script: Script) -> MetadataResponse {
         },
         ..Default::default()
     };
+
     let mut metadata = fake::metadata(port, vec![topic]);
     metadata.brokers.extend(script.elsewhere.map(|port| {
         let host = "127.0.0.1".into();
@@ -213,6 +214,7 @@ async fn a_topic_that_was_deleted_is_made_again_if_there_is_something_to_send() 
         if code.is_ok() {
             soon(delivery.wait()).await.unwrap();
         }
+
         play.script.lock().unwrap().topic = GONE;
         let before = *play.requested.borrow();
         let is_enough = |requested: &ReceivedRequest| {
@@ -238,6 +240,7 @@ async fn without_acknowledgement_too_memory_is_bounded() {
     };
     let play = Play::new(script, config, |_| {}).await;
     let value = vec![0; 512 << 10];
+
     // More than the sockets take.
     for _ in 0..128 {
         if let Err(error) = play.send(&value).await {
@@ -261,6 +264,7 @@ async fn without_acknowledgement_a_closed_connection_makes_the_producer_look_for
     };
     let play = Play::new(script, config, |_| {}).await;
     soon(play.send(b"1").await.unwrap().wait()).await.unwrap();
+
     let before = play.requested.borrow().metadata;
     let looks_again = async {
         while play.requested.borrow().metadata == before {
@@ -293,6 +297,7 @@ async fn without_acknowledgement_the_producer_leaves_a_silent_leader() {
             |_| {},
         )
         .await;
+
         for _ in 0..count {
             play.send(&value).await.unwrap();
         }
@@ -300,6 +305,7 @@ async fn without_acknowledgement_the_producer_leaves_a_silent_leader() {
             .await
             .unwrap();
         play.script.lock().unwrap().elsewhere = None;
+
         let reaches_next_leader = async {
             while play.requested.borrow().produce == 0 {
                 play.send(b"2").await.unwrap();
@@ -329,6 +335,7 @@ async fn a_broker_that_lets_the_producer_wait_does_not_keep_it_from_the_next_lea
         patient,
     )
     .await;
+
     let delivery = play.send(b"1").await.unwrap();
     let _waiting = soon(silent.accept()).await.unwrap();
     play.script.lock().unwrap().elsewhere = None;
@@ -363,6 +370,7 @@ async fn a_broker_that_does_not_answer_does_not_keep_records_from_the_next_leade
         patient,
     )
     .await;
+
     let delivery = play.send(b"1").await.unwrap();
     soon(requested.wait_for(|requested| requested.produce > 0))
         .await
@@ -384,6 +392,7 @@ async fn whoever_flushes_hears_of_what_was_given_up_meanwhile() {
     };
     let play = Play::new(script, config, |_| {}).await;
     play.send(b"1").await.unwrap();
+
     let (first, second) =
         soon(async { tokio::join!(play.producer.flush(), play.producer.flush()) }).await;
     for flushed in [first, second] {
@@ -417,8 +426,10 @@ async fn as_many_are_taken_at_once_as_need_not_wait() {
         0,
         "its topic is not known yet"
     );
+
     let first = play.send(b"1").await.unwrap();
     assert_eq!(play.producer.try_send_all(&[]).unwrap(), 0);
+
     // Nothing else runs on this thread meanwhile, so nothing is delivered.
     assert_eq!(
         play.producer.try_send_all(&[record; 5]).unwrap(),
@@ -427,6 +438,7 @@ async fn as_many_are_taken_at_once_as_need_not_wait() {
     );
     soon(first.wait()).await.unwrap();
     soon(play.producer.flush()).await.unwrap();
+
     let refused = play
         .producer
         .try_send_all(&[record, too_large, record])
@@ -451,6 +463,7 @@ async fn a_partition_that_the_topic_gains_is_waited_for() {
     };
     let play = Play::new(Script::default(), config, |_| {}).await;
     soon(play.send(b"1").await.unwrap().wait()).await.unwrap();
+
     let record = Record {
         topic: "t",
         partition: Some(2),
@@ -474,6 +487,7 @@ async fn a_partition_that_the_topic_gains_is_waited_for() {
         "it must wait"
     );
     play.script.lock().unwrap().more_partitions = 2;
+
     // The question that the first call left behind may have been answered before that.
     let taken = async {
         loop {
@@ -483,8 +497,10 @@ async fn a_partition_that_the_topic_gains_is_waited_for() {
             }
         }
     };
+
     // The response of this broker is about partition 0 only.
     drop(soon(taken).await);
+
     // What one learns counts for all records: some without a key go to the new partitions.
     let partitions = play.producer.shared.lock().partitions_of("t");
     assert_eq!(partitions, Some(3));
@@ -537,6 +553,7 @@ async fn a_panic_in_the_programs_partitioner_fails_one_send() {
     let bad = play.clone();
     let sent = tokio::spawn(async move { bad.send(b"bad").await.map(drop) }).await;
     assert!(sent.unwrap_err().is_panic());
+
     let error = play.send(b"far").await.unwrap_err();
     assert!(
         matches!(
@@ -549,6 +566,7 @@ async fn a_panic_in_the_programs_partitioner_fails_one_send() {
         ),
         "{error:?}"
     );
+
     let record = Record {
         topic: "t",
         value: Some(b"2"),
@@ -604,6 +622,7 @@ async fn a_delivery_ends_in_its_time_and_the_connection_stays() {
         ..Default::default()
     };
     let play = Play::new(script, config, |_| {}).await;
+
     // The one that the producer uses too.
     let connection = play.producer.shared.cluster.node(NodeId(1)).await.unwrap();
     let delivery = play.send(b"1").await.unwrap();
@@ -650,6 +669,7 @@ async fn a_send_that_may_not_wait_finds_the_topic_soon() {
         |_| {},
     )
     .await;
+
     let requested = play.requested.clone();
     let tried = async {
         while requested.borrow().metadata < 3 {
@@ -658,11 +678,13 @@ async fn a_send_that_may_not_wait_finds_the_topic_soon() {
             tokio::task::yield_now().await;
         }
     };
+
     let began = Instant::now();
     soon(tried).await;
     let pauses = ClientConfig::new(Vec::new()).backoff.initial.mul_f64(0.8) * 2;
     assert!(began.elapsed() >= pauses, "{:?}", began.elapsed());
     play.script.lock().unwrap().topic = ErrorCode::NONE;
+
     let taken = async {
         loop {
             match play.send(b"1").await {

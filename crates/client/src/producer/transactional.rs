@@ -222,6 +222,7 @@ impl TransactionalProducer {
                     ended.await;
                 }
             };
+
             let after = producer.shared.config.max_block;
             let begun = tokio::time::timeout(after, settled).await;
             begun.unwrap_or(Err(Error::TransactionUnconfirmed { after }))?;

@@ -292,6 +292,7 @@ impl Transactions {
                 return Err(Error::NotInTransaction);
             }
         }
+
         self.needs_epoch |= self.changes_protocol();
         self.blocked_until = None;
         let promise = Promise::default();
@@ -343,6 +344,7 @@ impl Transactions {
                 )
             }),
         };
+
         let verdict = if fatal {
             Verdict::Fatal
         } else {
@@ -398,6 +400,7 @@ impl Transactions {
             let idle = matches!(self.state, State::Ready | State::Fatal(_));
             return (!idle).then_some(CoordinatorRequest::Coordinator);
         };
+
         if matches!(self.state, State::Initializing) {
             return Some(CoordinatorRequest::Identity(node, self.identity));
         }
@@ -413,6 +416,7 @@ impl Transactions {
                         node, identity, partitions,
                     ));
                 }
+
                 if let Some(offsets) = self.offsets.front() {
                     return Some(self.offsets_request(node, identity, offsets));
                 }
@@ -569,15 +573,18 @@ impl Transactions {
             ) => {
                 let requested: Vec<TopicPartition> = offsets.keys().cloned().collect();
                 let refusal = first_refusal(&requested, &responses);
+
                 // It may have been dropped with the transaction.
                 let Some(front) = self.offsets.front_mut() else {
                     return refusal;
                 };
+
                 for (at, code) in &responses {
                     if code.is_ok() {
                         front.left.remove(at);
                     }
                 }
+
                 if front.left.is_empty()
                     && let Some(done) = self.offsets.pop_front()
                 {
@@ -614,12 +621,14 @@ impl Transactions {
                 {
                     pause = pause.min(CONCURRENT_PAUSE);
                 }
+
                 self.blocked_until = Some(now + pause);
                 if verdict == Verdict::Elsewhere
                     && let Some(addition) = request.addition()
                 {
                     self.in_doubt = Some(addition);
                 }
+
                 if verdict == Verdict::Elsewhere {
                     match request {
                         CoordinatorRequest::CommitOffsets { group, .. } => {
@@ -645,6 +654,7 @@ impl Transactions {
         if verdict == Verdict::NewEpoch && !self.second {
             self.needs_epoch = true;
         }
+
         let cannot_recover =
             verdict == Verdict::NewEpoch && !self.second && !self.cluster.raises_epochs;
         let nothing_to_abort = matches!(self.state, State::Initializing | State::Ready);
@@ -668,6 +678,7 @@ impl Transactions {
             self.state = State::Fatal(error);
             return;
         }
+
         let error = Error::TransactionAborted {
             cause: Some(Box::new(error)),
         };
@@ -751,6 +762,7 @@ fn judge(request: &CoordinatorRequest, error: &Error) -> Verdict {
             Verdict::Fatal
         };
     };
+
     let adds_partitions = matches!(request, CoordinatorRequest::AddPartitions(..));
     let commits_offsets = matches!(request, CoordinatorRequest::CommitOffsets { .. });
     let aborts = matches!(request, CoordinatorRequest::End { commit: false, .. });

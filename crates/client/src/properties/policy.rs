@@ -23,6 +23,7 @@ pub fn admin_policy() -> &'static Policy {
                 INTERCEPTORS.iter().map(key),
                 "it is for producers and consumers",
             );
+
         let policy = WITHOUT_EFFECT
             .iter()
             .fold(of_others, |policy, (keys, reason)| {
@@ -343,6 +344,7 @@ mod tests {
             REFUSED_BY_CONSUMERS,
         ]
         .concat();
+
         for policy in [
             producer_policy(),
             consumer_policy(),

@@ -46,6 +46,7 @@ fn both_families_name_the_same_fields() {
             "topic.metadata.refresh.interval.ms=12",
         ),
     ];
+
     for (java, librdkafka) in pairs {
         let shown = |text| {
             let (client, producer, _) = producer(text).unwrap();
@@ -74,11 +75,13 @@ fn settings_of_a_group() {
         [Assignor::CooperativeSticky, Assignor::Range]
     );
     assert_eq!(config.auto_commit_interval, Some(Duration::from_millis(7)));
+
     let (_, config, warnings) =
         consumer("group.protocol=CONSUMER\ngroup.remote.assignor=range").unwrap();
     assert!(warnings.is_empty(), "{warnings:?}");
     assert_eq!(config.group_protocol, GroupProtocol::Consumer);
     assert_eq!(config.remote_assignor.as_deref(), Some("range"));
+
     let (_, config, _) = consumer("auto.commit.interval.ms=7\nenable.auto.commit=false").unwrap();
     assert_eq!(config.auto_commit_interval, None);
     for (text, named) in [
@@ -121,11 +124,13 @@ fn settings_of_a_share_group() {
     );
     assert_eq!(config.acknowledgement, Acknowledgement::Explicit);
     assert_eq!(config.acquire, AcquireMode::RecordLimit);
+
     let shown: Vec<String> = warnings.iter().map(ToString::to_string).collect();
     assert!(
         shown.iter().all(|line| line.contains("for consumers")),
         "{shown:?}"
     );
+
     let error = properties("group.id=g\nshare.acquire.mode=some")
         .apply_to_share_consumer(&mut client, &mut config);
     assert!(
@@ -154,6 +159,7 @@ fn a_file_becomes_the_fields() {
         producer.compression,
         Codec::with_level(Compression::Gzip, 9)
     );
+
     let keys: Vec<_> = warnings
         .iter()
         .map(|warning| warning.key.as_str())
@@ -232,6 +238,7 @@ fn faults_name_key_value_and_bounds() {
     ] {
         assert_eq!(producer(text).unwrap_err().to_string(), said);
     }
+
     let broken = Properties::parse("a=\\u00").unwrap_err().to_string();
     assert!(broken.starts_with("line 1: "), "{broken}");
 }
@@ -365,9 +372,11 @@ fn values_mean_what_their_family_makes_of_them() {
             |_, p| p.compression == Codec::with_level(Compression::Zstd, -1),
         ),
     ];
+
     for (text, check) in rows {
         assert_eq!(reads(text, *check), [], "{text}");
     }
+
     // Two settings of librdkafka, for which there is one here.
     let rows: &[(&str, &str, Check)] = &[
         (
@@ -381,6 +390,7 @@ fn values_mean_what_their_family_makes_of_them() {
             |c, _| c.metadata_max_age == seconds(7),
         ),
     ];
+
     for (text, overruled, check) in rows {
         let warnings = reads(text, *check);
         let [warning] = &warnings[..] else {
@@ -388,6 +398,7 @@ fn values_mean_what_their_family_makes_of_them() {
         };
         assert_eq!(warning.key, *overruled, "{text}");
     }
+
     assert_eq!(
         reads("socket.timeout.ms=7000\nrequest.timeout.ms=7000", |c, _| c
             .request_timeout
@@ -424,6 +435,7 @@ fn a_setting_that_changes_results_is_refused_by_the_clients_that_it_is_for() {
             "{text}"
         );
     }
+
     assert_eq!(
         producer("interceptor.classes=a.B").unwrap_err().to_string(),
         "`interceptor.classes` cannot be `a.B`: expected its default, because interceptors are Java classes, which \
@@ -483,6 +495,7 @@ fn stores_of_java_are_opened() {
             Dialer::new(config).map(drop)
         };
         open(&text).unwrap();
+
         let refused = open(&text.replace("=storepass", "=other"))
             .unwrap_err()
             .to_string();

@@ -119,6 +119,7 @@ impl InFlight {
             .map(|offset| (offset, None))
             .collect_map();
         let mut untold = Vec::new();
+
         for range in acquired {
             let mut next = range.first;
             for (&offset, _) in records.range(range.first..=range.last) {
@@ -132,6 +133,7 @@ impl InFlight {
                 push_missing(&mut untold, next, range.last, unreadable);
             }
         }
+
         Self {
             records,
             renewed: 0,
@@ -209,6 +211,7 @@ fn push_missing(runs: &mut Vec<Run>, first: i64, last: i64, unreadable: &[(i64, 
         if from > to {
             continue;
         }
+
         if next < from {
             runs.push(Run {
                 first: next,
@@ -216,16 +219,19 @@ fn push_missing(runs: &mut Vec<Run>, first: i64, last: i64, unreadable: &[(i64, 
                 kind: GAP,
             });
         }
+
         runs.push(Run {
             first: from,
             last: to,
             kind: AcknowledgeType::Reject.to_wire(),
         });
+
         let Some(behind) = to.checked_add(1) else {
             return;
         };
         next = behind;
     }
+
     if next <= last {
         runs.push(Run {
             first: next,
@@ -255,10 +261,12 @@ pub(super) fn merge(runs: &mut Vec<Run>, later: Vec<Run>) {
             }
             next = over.last.checked_add(1);
         }
+
         if let Some(first) = next.filter(|first| *first <= run.last) {
             merged.push(Run { first, ..run });
         }
     }
+
     merged.extend(later);
     merged.sort_unstable_by_key(|run| run.first);
     *runs = joined(merged);

@@ -68,6 +68,7 @@ impl Member {
                     NextStep::Failed(error) => failed = Some((subscribed, error)),
                 }
             }
+
             view.send_if_modified(|seen| {
                 let number = |of: &Option<(u64, Error)>| of.as_ref().map(|(number, _)| *number);
                 let changed = seen.assignment != *self.membership.assignment()
@@ -80,21 +81,25 @@ impl Member {
                 }
                 changed
             });
+
             let desired = desired_state.borrow_and_update().clone();
             let leaves = desired.leave || desired_state.has_changed().is_err();
             if leaves && self.membership.phase() == Phase::Outside {
                 return;
             }
+
             if leaves && self.membership.phase() != Phase::Leaving {
                 self.membership.leave();
                 continue;
             }
+
             if !leaves && subscribed != desired.subscribed {
                 subscribed = desired.subscribed;
                 failed = None;
                 self.membership.subscribe(desired.topics);
                 continue;
             }
+
             let due = self.membership.wake_at(now);
             let due_now = due.is_none() && self.membership.phase() != Phase::Outside;
             tokio::select! {
@@ -115,6 +120,7 @@ impl Member {
                 *self.coordinator.insert(found)
             }
         };
+
         if !self.cluster.metadata().brokers.contains_key(&node) {
             self.cluster.refresh(&[], OnUnknownTopic::Fail).await?;
         }
@@ -132,12 +138,14 @@ impl Member {
                 .as_ref()
                 .map(|topics| topics.iter().map(|topic| topic.as_str().into()).collect()),
         };
+
         let response = self.cluster.node(node).await?.request(&request).await?;
         check(
             format!("share group `{}`", self.group),
             response.error_code,
             response.error_message.as_deref(),
         )?;
+
         let assignment = response.assignment.map(|assignment| {
             let topics = assignment.topic_partitions.into_iter();
             topics

@@ -50,6 +50,7 @@ pub(super) fn fetch_request(
             .entry(*partition)
             .or_default();
     }
+
     for ((topic, partition), runs) in acks {
         let batches = runs.iter().map(|run| AcknowledgementBatch {
             first_offset: run.first,
@@ -63,6 +64,7 @@ pub(super) fn fetch_request(
             .or_default()
             .extend(batches);
     }
+
     let topics = topics.into_iter().map(|(id, partitions)| FetchTopic {
         topic_id: id.0,
         partitions: partitions
@@ -75,10 +77,12 @@ pub(super) fn fetch_request(
             )
             .collect(),
     });
+
     let mut forgotten: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in &fetch.forgotten {
         forgotten.entry(*topic).or_default().push(*partition);
     }
+
     ShareFetchRequest {
         group_id: Some(config.group_id.as_str().into()),
         member_id: Some(member_id.into()),
@@ -125,6 +129,7 @@ pub(super) fn acknowledge_request(
                 acknowledgement_batches: batches.collect(),
             });
     }
+
     let topics = topics.into_iter().map(|(id, partitions)| AcknowledgeTopic {
         topic_id: id.0,
         partitions,
@@ -151,6 +156,7 @@ pub(super) fn read_fetch(response: ShareFetchResponse) -> Result<ShareResponse, 
         response.error_code,
         response.error_message.as_deref(),
     )?;
+
     let mut partitions = Vec::new();
     for topic in response.responses {
         for p in topic.partitions {
@@ -173,6 +179,7 @@ pub(super) fn read_fetch(response: ShareFetchResponse) -> Result<ShareResponse, 
             });
         }
     }
+
     let brokers = response.node_endpoints.iter().filter_map(|e| {
         broker(
             e.node_id,
@@ -194,6 +201,7 @@ pub(super) fn read_acknowledge(response: ShareAcknowledgeResponse) -> Result<Sha
         response.error_code,
         response.error_message.as_deref(),
     )?;
+
     let mut partitions = Vec::new();
     for topic in response.responses {
         for p in topic.partitions {
@@ -207,6 +215,7 @@ pub(super) fn read_acknowledge(response: ShareAcknowledgeResponse) -> Result<Sha
             });
         }
     }
+
     let brokers = response.node_endpoints.iter().filter_map(|e| {
         broker(
             e.node_id,

@@ -53,6 +53,7 @@ async fn consumer_told(codes: &'static [ErrorCode], epochs: &Epochs) -> ShareCon
         })
     })
     .await;
+
     let cluster = Cluster::connect(ClientConfig::new(vec![address]))
         .await
         .unwrap();
@@ -114,6 +115,7 @@ async fn who_cannot_go_on_may_subscribe_again() {
     let epochs = Epochs::default();
     let mut consumer = consumer_told(&[ErrorCode::GROUP_AUTHORIZATION_FAILED], &epochs).await;
     consumer.subscribe(["a"]);
+
     let error = consumer.poll(LIMIT).await.unwrap_err();
     assert_eq!(
         error.code(),
@@ -122,6 +124,7 @@ async fn who_cannot_go_on_may_subscribe_again() {
     );
     consumer.poll(LIMIT).await.unwrap_err();
     consumer.subscribe(["a"]);
+
     let deadline = Instant::now() + LIMIT;
     while epochs.lock().unwrap().len() < 3 {
         assert!(Instant::now() < deadline, "{epochs:?}");

@@ -55,6 +55,7 @@ fn subscribe(
     {
         return found.remaining.subscribe();
     }
+
     let (remaining, receiver) = watch::channel(Vec::new());
     let new = Arc::new(BrokerWatch {
         id,
@@ -83,6 +84,7 @@ impl BrokerWatch {
             let Some(detector) = detector.upgrade().filter(|_| !self.remaining.is_closed()) else {
                 return;
             };
+
             known = Some(detector.metadata())
                 .filter(|it| self.matches(it))
                 .unwrap_or(known);
@@ -94,6 +96,7 @@ impl BrokerWatch {
                         .witnesses
                         .is_unresponsive(Instant::now(), self.id)
             };
+
             let cleared = async {
                 while is_suspect() {
                     sleep(PROBE_INTERVAL).await;

@@ -104,6 +104,7 @@ async fn start() -> (Arc<Brokers>, Cluster) {
                 rack: None,
             });
     }
+
     let config = Config::new(vec![brokers.listen(1).await]);
     let hour = Duration::from_secs(3600);
     let config = Config {
@@ -141,6 +142,7 @@ async fn requests_that_may_wait_for_long_fail_as_soon_as_their_broker_has_left()
     let other = Cluster::connect(cluster.config().clone()).await.unwrap();
     let second = other.node(NodeId(1)).await.unwrap();
     brokers.add(3).await;
+
     let wait = |connection: &Connection| {
         let pending = connection.send(&HeartbeatRequest::default(), 4).unwrap();
         pending.expected_after(Duration::from_secs(3600)).response()
@@ -154,6 +156,7 @@ async fn requests_that_may_wait_for_long_fail_as_soon_as_their_broker_has_left()
         1,
         "clients share the probes"
     );
+
     for client in [cluster, other] {
         assert_eq!(
             Vec::from_iter(client.metadata().brokers.keys().map(|id| id.0)),
@@ -239,6 +242,7 @@ fn one_witness_is_asked_per_interval_and_another_if_it_fails_or_is_silent() {
                 Some(metadata(&Vec::from_iter(named.iter().map(|id| id.0)), &[])),
             );
         }
+
         assert_eq!(
             witnesses.begin_probe(start + ms(at), &brokers, ms(100)),
             expected.map(NodeId),
@@ -256,6 +260,7 @@ fn metadata(brokers: &[i32], in_sync: &[Vec<i32>]) -> Metadata {
             ..Default::default()
         })
         .collect();
+
     let partitions = (0..)
         .zip(in_sync)
         .map(|(partition_index, isr)| MetadataResponsePartition {
@@ -264,6 +269,7 @@ fn metadata(brokers: &[i32], in_sync: &[Vec<i32>]) -> Metadata {
             isr_nodes: isr.clone(),
             ..Default::default()
         });
+
     let topic = MetadataResponseTopic {
         name: Some("t".into()),
         partitions: partitions.collect(),

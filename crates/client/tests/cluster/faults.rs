@@ -31,6 +31,7 @@ async fn behind_proxy() -> (Proxy, Cluster) {
         host: "127.0.0.1".to_owned(),
         port: proxy.address().port(),
     };
+
     // So that a silent connection is soon given up.
     let config = Config {
         bootstrap: vec![front],
@@ -78,6 +79,7 @@ async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
         ..Default::default()
     };
     producer.send(record).await.unwrap().wait().await.unwrap();
+
     let config = consumer::Config {
         isolation: IsolationLevel::ReadCommitted,
         ..Default::default()
@@ -87,6 +89,7 @@ async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
         .assign_topic(topic, &[], Start::Earliest, End::Never)
         .await
         .unwrap();
+
     let mut values = Vec::new();
     loop {
         // A transaction that nobody ends times out after a minute.
@@ -109,6 +112,7 @@ async fn transactions_are_whole_once_and_in_order() {
     let topic = topic(&cluster, "storm").await;
     let mut producer = producer(&cluster, &topic).await;
     proxy.follow(FaultPlan::new(seed));
+
     let until = Instant::now() + STORM;
     let mut fates: Vec<Fate> = Vec::new();
     for number in 0.. {
@@ -119,6 +123,7 @@ async fn transactions_are_whole_once_and_in_order() {
         if is_last {
             proxy.behave();
         }
+
         // What became of the one before, where its own call could not say.
         let transaction = loop {
             let begun = producer.begin().await;
@@ -135,10 +140,12 @@ async fn transactions_are_whole_once_and_in_order() {
                 break transaction;
             }
         };
+
         if is_last {
             transaction.commit().await.unwrap();
             break;
         }
+
         let written = write(&transaction, &topic, number).await;
         let ended = if number % 4 == 3 {
             transaction.abort().await
@@ -159,6 +166,7 @@ async fn transactions_are_whole_once_and_in_order() {
             "seed {seed}: {written:?}"
         );
     }
+
     let whole = |number| (0..RECORDS).map(move |nth| format!("{number}-{nth}"));
     let are_committed = (0..)
         .zip(&fates)
@@ -210,6 +218,7 @@ async fn transactions_with_a_refused_record_are_not_committed() {
     let mut producer = producer(&cluster, &topic).await;
     let transaction = producer.begin().await.unwrap();
     write(&transaction, &topic, 0).await.unwrap();
+
     let large = vec![0; 2 << 20];
     let error = transaction
         .send(Record {
@@ -219,11 +228,13 @@ async fn transactions_with_a_refused_record_are_not_committed() {
         })
         .await;
     assert!(matches!(error, Err(Error::RecordTooLarge { .. })));
+
     let error = transaction.commit().await.unwrap_err();
     assert!(
         matches!(error, Error::TransactionAborted { cause: Some(_) }),
         "{error:?}"
     );
+
     let transaction = producer.begin().await.unwrap();
     write(&transaction, &topic, 1).await.unwrap();
     transaction.commit().await.unwrap();

@@ -117,6 +117,7 @@ async fn a_paused_partition_waits_and_loses_nothing() {
     let mut consumer = Consumer::new(&cluster, Config::default());
     let starts = [a, b].map(|at| (at.clone(), Start::Earliest));
     consumer.assign(&starts, End::Never).await.unwrap();
+
     // In the middle of a batch.
     loop {
         let record = consumer.next().await.unwrap().unwrap();
@@ -124,6 +125,7 @@ async fn a_paused_partition_waits_and_loses_nothing() {
             break;
         }
     }
+
     consumer.pause(std::slice::from_ref(a)).unwrap();
     assert_eq!(consumer.paused(), std::slice::from_ref(a));
     let stopped_at = consumer.position(a).unwrap().offset;
@@ -133,6 +135,7 @@ async fn a_paused_partition_waits_and_loses_nothing() {
             *b
         );
     }
+
     assert!(consumer.poll(MOMENT).await.unwrap().is_none());
     assert_eq!(consumer.position(a).unwrap().offset, stopped_at);
     assert!(!consumer.is_finished());
@@ -140,6 +143,7 @@ async fn a_paused_partition_waits_and_loses_nothing() {
     for offset in stopped_at..50 {
         assert_eq!(next(&mut consumer).await, (offset, offset + 1));
     }
+
     // A seek in a pause counts after it.
     consumer.pause(std::slice::from_ref(a)).unwrap();
     consumer.seek(a, 7).unwrap();
@@ -170,12 +174,14 @@ async fn a_stream_gives_whole_records_to_the_end() {
         };
         producer.send(record).await.unwrap();
     }
+
     producer.flush().await.unwrap();
     let mut consumer = Consumer::new(&cluster, Config::default());
     consumer
         .assign_topic(&topic, &[], Start::Earliest, End::Latest)
         .await
         .unwrap();
+
     let records: Vec<_> = consumer.stream().map(Result::unwrap).collect().await;
     assert!(consumer.is_finished());
     assert_eq!(records.len(), 30);
@@ -192,6 +198,7 @@ async fn a_stream_gives_whole_records_to_the_end() {
         assert_eq!(record.timestamp, 1_000 + i64::from(number));
         assert_eq!(record.timestamp_type, TimestampType::CreateTime);
         assert!(record.leader_epoch.is_some());
+
         let headers = [
             ConsumedHeader {
                 key: "h".into(),
@@ -240,6 +247,7 @@ async fn a_session_of_many_partitions_misses_nothing() {
         .create_topic(&topic, Default::default())
         .await
         .unwrap();
+
     let config = Config {
         max_wait: Duration::from_millis(50),
         ..Default::default()
@@ -248,6 +256,7 @@ async fn a_session_of_many_partitions_misses_nothing() {
     let producer = Producer::new(&cluster, producer::Config::default());
     let mut sent: BTreeMap<i32, i64> = BTreeMap::new();
     let mut seen: BTreeMap<i32, i64> = BTreeMap::new();
+
     for round in 0..20 {
         // Each time others, and each of them again later.
         for partition in (0..PARTITIONS).filter(|partition| (partition * 7 + round) % 10 == 0) {
@@ -261,10 +270,12 @@ async fn a_session_of_many_partitions_misses_nothing() {
             producer.send(record).await.unwrap();
             *sent.entry(partition).or_default() += 1;
         }
+
         producer.flush().await.unwrap();
         // A partition that left the session and came back is in it again.
         let elsewhere = TopicPartition::new(topic.name.as_str(), round % PARTITIONS);
         consumer.pause(std::slice::from_ref(&elsewhere)).unwrap();
+
         let _ = consumer
             .poll(Duration::from_millis(1))
             .await
@@ -274,6 +285,7 @@ async fn a_session_of_many_partitions_misses_nothing() {
                 *seen.entry(batch.at.partition).or_default() += batch.records().count() as i64;
             });
         consumer.resume(std::slice::from_ref(&elsewhere)).unwrap();
+
         let deadline = Instant::now() + SOON;
         while seen != sent {
             assert!(
@@ -286,6 +298,7 @@ async fn a_session_of_many_partitions_misses_nothing() {
             *seen.entry(batch.at.partition).or_default() += batch.records().count() as i64;
         }
     }
+
     let positions = consumer.positions();
     assert_eq!(positions.len(), PARTITIONS as usize);
     for (at, position) in positions {
@@ -331,6 +344,7 @@ async fn an_offset_out_of_range_is_reset_as_configured() {
             "{policy:?} {offset}"
         );
     }
+
     for policy in [
         OnOutOfRange::Latest,
         OnOutOfRange::ByDuration(Duration::ZERO),
@@ -361,12 +375,14 @@ async fn an_offset_out_of_range_may_be_an_error() {
     };
     let mut consumer = reader(&cluster, &topic, config).await;
     consumer.seek(&at, 5).unwrap();
+
     let error = consumer.poll(SOON).await.unwrap_err();
     let expected = |offset, earliest, latest| (offset, earliest, latest) == (5, 10, 20);
     assert!(
         matches!(error, Error::OffsetOutOfRange { offset, earliest, latest, .. } if expected(offset, earliest, latest)),
         "{error}"
     );
+
     // It waits for the program.
     assert_eq!(consumer.assignment(), std::slice::from_ref(&at));
     assert!(consumer.poll(MOMENT).await.unwrap().is_none());
@@ -384,6 +400,7 @@ async fn a_topic_that_is_made_again_is_read_from_its_beginning() {
     while consumer.position(&at).unwrap().offset < 50 {
         consumer.poll(SOON).await.unwrap();
     }
+
     let admin = Admin::new(&cluster);
     admin.delete_topic(&topic).await.unwrap();
     let again = NewTopic {
@@ -413,12 +430,14 @@ async fn a_position_of_another_log_is_reset_or_an_error() {
     let mut consumer = reader(&cluster, &topic, from_the_beginning()).await;
     consumer.seek(&at, strange).unwrap();
     assert_eq!(next(&mut consumer).await, (0, 1));
+
     let config = Config {
         on_out_of_range: OnOutOfRange::Fail,
         ..Default::default()
     };
     let mut consumer = reader(&cluster, &topic, config).await;
     consumer.seek(&at, strange).unwrap();
+
     let error = consumer.poll(SOON).await.unwrap_err();
     assert!(
         matches!(

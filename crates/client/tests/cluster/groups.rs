@@ -77,6 +77,7 @@ pub(crate) async fn poll_until(
                 }
             }
         }
+
         let assigned: Vec<_> = members
             .iter()
             .map(|member| member.assignment().into_iter().collect::<BTreeSet<_>>())
@@ -84,6 +85,7 @@ pub(crate) async fn poll_until(
         if is_done(&assigned, &read) {
             return read;
         }
+
         assert!(
             started.elapsed() < LIMIT,
             "they have {assigned:?} and read {}",
@@ -111,6 +113,7 @@ async fn sharing(config: impl Fn(&str) -> Config) {
     let topic = topic(&cluster, "shared", 4).await;
     let group = environment::unique("group");
     fill(&cluster, &topic, 4, 0..100).await;
+
     let mut first = Consumer::new(&cluster, config(&group));
     first.subscribe([topic.as_str()]).unwrap();
     let mut read = poll_until(&mut [&mut first], |_, read| read.len() == 100).await;
@@ -130,6 +133,7 @@ async fn sharing(config: impl Fn(&str) -> Config) {
     read.extend(poll_until(&mut [&mut second], |_, read| read.len() == 100).await);
     second.close(LIMIT).await.unwrap();
     assert_eq!(sorted(read), (0..300).collect::<Vec<_>>());
+
     // The last one's commit stands.
     let committed = Admin::new(&cluster).group_offsets(&group).await.unwrap();
     let offsets: Vec<i64> = committed
@@ -227,6 +231,7 @@ async fn heard(config: impl Fn(&str) -> Config) -> Vec<String> {
     first.on_rebalance(log.clone());
     first.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [2]).await;
+
     let mut second = Consumer::new(&cluster, config(&group));
     second.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first, &mut second], |assigned, _| {
@@ -236,6 +241,7 @@ async fn heard(config: impl Fn(&str) -> Config) -> Vec<String> {
     second.close(LIMIT).await.unwrap();
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [2]).await;
     first.close(LIMIT).await.unwrap();
+
     // A round that moves nothing for this member is of no interest here.
     log.take()
         .into_iter()
@@ -259,6 +265,7 @@ async fn an_eager_listener_hears_of_all_partitions_each_time() {
         "assigned 0 1",
         "revoked 0 1",
     ];
+
     // Which of the two partitions it keeps depends on the ids that the broker gave.
     let heard: Vec<String> = heard
         .into_iter()
@@ -365,6 +372,7 @@ async fn offsets_of_ones_own(protocol: GroupProtocol) {
     let topic = topic(&cluster, "committed", 1).await;
     let group = environment::unique("group");
     fill(&cluster, &topic, 1, 0..10).await;
+
     let at = TopicPartition::new(topic.as_str(), 0);
     let by_hand = || Config {
         auto_commit_interval: None,
@@ -374,6 +382,7 @@ async fn offsets_of_ones_own(protocol: GroupProtocol) {
     consumer.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut consumer], |_, read| read.len() == 10).await;
     assert!(consumer.committed([at.clone()]).await.unwrap().is_empty());
+
     let mine = CommittedOffset {
         offset: 4,
         leader_epoch: -1,
@@ -385,6 +394,7 @@ async fn offsets_of_ones_own(protocol: GroupProtocol) {
         .unwrap();
     assert_eq!(consumer.committed([at.clone()]).await.unwrap()[&at], mine);
     consumer.close(LIMIT).await.unwrap();
+
     // Another goes on from there, and what it commits without waiting arrives as well.
     let mut consumer = Consumer::new(&cluster, by_hand());
     consumer.subscribe([topic.as_str()]).unwrap();
@@ -395,6 +405,7 @@ async fn offsets_of_ones_own(protocol: GroupProtocol) {
         Some(10)
     );
     consumer.commit_soon();
+
     let started = Instant::now();
     while consumer.committed([at.clone()]).await.unwrap()[&at].offset != 10 {
         consumer.poll(STEP).await.unwrap();
@@ -416,6 +427,7 @@ async fn partitions_can_be_chosen_and_still_be_committed() {
     let topic = topic(&cluster, "chosen", 2).await;
     let group = environment::unique("group");
     fill(&cluster, &topic, 2, 0..10).await;
+
     let at = TopicPartition::new(topic.as_str(), 1);
     let mut consumer = Consumer::new(&cluster, member(&group, GroupProtocol::Classic));
     consumer.assign_committed([at.clone()]).unwrap();
@@ -426,6 +438,7 @@ async fn partitions_can_be_chosen_and_still_be_committed() {
         Err(Error::SubscribedAndAssigned)
     ));
     consumer.close(LIMIT).await.unwrap();
+
     let committed = Admin::new(&cluster).group_offsets(&group).await.unwrap();
     assert_eq!(committed[&at].offset, 5);
 }
@@ -443,12 +456,14 @@ async fn static_member(protocol: GroupProtocol) {
     let mut first = Consumer::new(&cluster, instance("a"));
     first.on_rebalance(log.clone());
     first.subscribe([topic.as_str()]).unwrap();
+
     let mut second = Consumer::new(&cluster, instance("b"));
     second.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first, &mut second], |assigned, _| {
         sizes(assigned) == [2, 2]
     })
     .await;
+
     let had: BTreeSet<_> = second.assignment().into_iter().collect();
     log.take();
     second.close(LIMIT).await.unwrap();
@@ -482,6 +497,7 @@ async fn a_second_instance_fences_the_first() {
     let mut first = Consumer::new(&cluster, config());
     first.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [1]).await;
+
     let mut second = Consumer::new(&cluster, config());
     second.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut second], |assigned, _| sizes(assigned) == [1]).await;
@@ -517,6 +533,7 @@ async fn pattern(protocol: GroupProtocol) {
     };
     create(format!("{prefix}-one")).await;
     create(format!("not-{prefix}-one")).await;
+
     let mut consumer = Consumer::new(&cluster, member(&environment::unique("group"), protocol));
     consumer.subscribe_pattern(&format!("{prefix}-.*")).unwrap();
     let names = |assigned: &[BTreeSet<TopicPartition>]| -> Vec<String> {
@@ -555,14 +572,17 @@ async fn stuck(protocol: GroupProtocol) {
     let mut first = Consumer::new(&cluster, config());
     first.on_rebalance(log.clone());
     first.subscribe([topic.as_str()]).unwrap();
+
     let mut second = Consumer::new(&cluster, config());
     second.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first, &mut second], |assigned, _| {
         sizes(assigned) == [1, 1]
     })
     .await;
+
     // The first does not poll any more.
     poll_until(&mut [&mut second], |assigned, _| sizes(assigned) == [2]).await;
+
     // A transaction of before must not pass for one of nobody, which is not checked.
     assert!(first.group_metadata().unwrap().generation >= 0);
     log.take();
@@ -596,6 +616,7 @@ async fn too_late(protocol: GroupProtocol) {
     first.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [2]).await;
     log.take();
+
     let mut second = Consumer::new(&cluster, config());
     second.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut second], |assigned, _| sizes(assigned) == [2]).await;
@@ -627,15 +648,18 @@ async fn made_again(protocol: GroupProtocol) {
         ..Default::default()
     };
     fill(&cluster, &again.name, 1, 0..100).await;
+
     let mut consumer = Consumer::new(&cluster, member(&environment::unique("group"), protocol));
     consumer.subscribe([again.name.as_str()]).unwrap();
     poll_until(&mut [&mut consumer], |_, read| read.len() == 100).await;
     admin.delete_topic(&again.name).await.unwrap();
+
     // A name is free a moment after the topic is gone.
     let started = Instant::now();
     while let Err(error) = admin.create_topic(&again, Default::default()).await {
         assert!(started.elapsed() < LIMIT, "{error}");
     }
+
     fill(&cluster, &again.name, 2, 1000..1400).await;
     let read = poll_until(&mut [&mut consumer], |assigned, read| {
         sizes(assigned) == [2] && read.len() >= 400
@@ -657,10 +681,12 @@ async fn given_up(protocol: GroupProtocol) {
     let topic = topic(&cluster, "given-up", 2).await;
     let group = environment::unique("group");
     fill(&cluster, &topic, 2, 0..100).await;
+
     let mut first = Consumer::new(&cluster, member(&group, protocol));
     first.subscribe([topic.as_str()]).unwrap();
     let read = poll_until(&mut [&mut first], |_, read| read.len() == 100).await;
     assert_eq!(sorted(read), (0..100).collect::<Vec<_>>());
+
     let mut second = Consumer::new(&cluster, member(&group, protocol));
     second.subscribe([topic.as_str()]).unwrap();
     let started = Instant::now();
@@ -681,6 +707,7 @@ async fn given_up(protocol: GroupProtocol) {
                 .is_none()
         );
     }
+
     first.close(LIMIT).await.unwrap();
     second.close(LIMIT).await.unwrap();
 }
@@ -721,6 +748,7 @@ async fn unsubscribing(protocol: GroupProtocol) {
     consumer.subscribe([one.as_str()]).unwrap();
     poll_until(&mut [&mut consumer], |assigned, _| sizes(assigned) == [1]).await;
     assert!(has(&consumer, &one));
+
     // Without a moment for the task between the two.
     consumer.unsubscribe().await.unwrap();
     consumer.subscribe([one.as_str()]).unwrap();
@@ -753,6 +781,7 @@ async fn a_topic_that_comes_later_is_read_soon() {
     while consumer.group_metadata().unwrap().generation < 0 {
         consumer.poll(STEP).await.unwrap();
     }
+
     Admin::new(&cluster)
         .create_topic(&topic, Default::default())
         .await
@@ -768,12 +797,14 @@ async fn what_cannot_be_is_said_at_once() {
     let mut consumer = Consumer::new(&cluster, Config::default());
     assert!(matches!(consumer.subscribe(["t"]), Err(Error::NoGroup)));
     assert!(matches!(consumer.commit().await, Err(Error::NoGroup)));
+
     let mut consumer = Consumer::new(&cluster, member("g", GroupProtocol::Classic));
     let error = consumer.subscribe_pattern("a(").unwrap_err();
     assert!(
         matches!(&error, Error::Pattern { pattern, .. } if pattern == "a("),
         "{error}"
     );
+
     let topic = topic(&cluster, "nowhere", 1).await;
     let config = Config {
         on_out_of_range: consumer::OnOutOfRange::Fail,
@@ -781,6 +812,7 @@ async fn what_cannot_be_is_said_at_once() {
     };
     let mut consumer = Consumer::new(&cluster, config);
     consumer.subscribe([topic.as_str()]).unwrap();
+
     let error = loop {
         match consumer.poll(LIMIT).await {
             Ok(_) => {}
@@ -873,6 +905,7 @@ mod modern {
             sizes(assigned) == [1, 1]
         })
         .await;
+
         let id = first.group_metadata().unwrap().member_id;
         let admin = Admin::new(&cluster);
         let gets_both = async {
@@ -893,11 +926,13 @@ mod modern {
         };
         second.close(LIMIT).await.unwrap();
         gets_both.await;
+
         let mut third = join();
         // The first hears meanwhile that it has to give one back.
         for _ in 0..20 {
             third.poll(STEP).await.unwrap();
         }
+
         assert!(
             third.assignment().is_empty(),
             "the first did not give anything back"
@@ -927,6 +962,7 @@ mod modern {
         };
         let mut consumer = Consumer::new(&cluster, config);
         consumer.subscribe([topic.as_str()]).unwrap();
+
         let error = loop {
             match consumer.poll(LIMIT).await {
                 Ok(_) => {}

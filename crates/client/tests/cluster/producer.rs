@@ -119,6 +119,7 @@ async fn records_go_where_their_partitioner_says() {
                 ..Default::default()
             },
         );
+
         for key in [&b""[..], b"a", b"foobar", b"another key"] {
             let record = Record {
                 topic: &topic,
@@ -132,6 +133,7 @@ async fn records_go_where_their_partitioner_says() {
                 "{shown} {key:?}"
             );
         }
+
         // Whoever names a partition gets it.
         let record = Record {
             topic: &topic,
@@ -151,6 +153,7 @@ async fn records_go_where_their_partitioner_says() {
             2
         );
     }
+
     // One that does not exist may come into being, so it is waited for.
     let config = Config {
         max_block: Duration::from_secs(1),
@@ -246,6 +249,7 @@ async fn a_full_buffer_holds_the_sender_back_and_loses_nothing() {
             buffer_memory: 10_000,
             ..Default::default()
         };
+
         let producer = Producer::new(&cluster, config);
         for value in &expected {
             let record = Record {
@@ -255,6 +259,7 @@ async fn a_full_buffer_holds_the_sender_back_and_loses_nothing() {
             };
             drop(producer.send(record).await.unwrap());
         }
+
         producer.flush().await.unwrap();
         assert_eq!(
             read(&cluster, &topic).await,
@@ -275,6 +280,7 @@ async fn a_record_that_finds_no_room_in_time_is_refused() {
         max_block: Duration::ZERO,
         ..Default::default()
     };
+
     // The limit is also that of the wait for metadata, so the topic must be known.
     cluster.topic(&topic, OnUnknownTopic::Fail).await.unwrap();
     let producer = Producer::new(&cluster, config);

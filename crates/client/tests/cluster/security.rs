@@ -119,11 +119,13 @@ async fn a_broker_that_is_not_to_be_believed_is_refused() {
             .contains("`broker.example`, not for `localhost`"),
         "{error}"
     );
+
     let error = refused("EXPIRED", TRUSTED).await;
     assert!(
         matches!(error, Error::Tls(tls::Error::Expired { .. })),
         "{error:?}"
     );
+
     let error = refused(
         "TLS",
         "security.protocol=SSL\nssl.ca.location=CERTIFICATES/stranger-ca.pem",
@@ -133,6 +135,7 @@ async fn a_broker_that_is_not_to_be_believed_is_refused() {
         matches!(error, Error::Tls(tls::Error::UnknownIssuer { .. })),
         "{error:?}"
     );
+
     // The system's issuers do not know ours either.
     let error = refused("TLS", "security.protocol=SSL").await;
     let unknown = matches!(
@@ -160,6 +163,7 @@ async fn the_wrong_protocol_is_told_apart() {
         matches!(error, Error::Tls(tls::Error::OnlyTls { .. })),
         "{error:?}"
     );
+
     let sasl = format!(
         "security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{}",
         user("PLAIN")
@@ -169,6 +173,7 @@ async fn the_wrong_protocol_is_told_apart() {
         matches!(error, Error::Sasl(sasl::Error::NotSasl { .. })),
         "{error:?}"
     );
+
     let mut config = config("SASL", TRUSTED);
     config.bootstrap_timeout = Duration::ZERO;
     let error = Cluster::connect(config).await.unwrap_err();
@@ -274,6 +279,7 @@ async fn outlives_its_sessions(settings: &str) {
     let connection = cluster.any().await.unwrap();
     let until = Instant::now() + Duration::from_millis(session * 3);
     let mut asked = 0;
+
     while Instant::now() < until {
         // The broker ends a connection that is used after its session.
         let answer = connection

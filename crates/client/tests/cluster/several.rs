@@ -149,6 +149,7 @@ async fn topic(
         .create_topic(&topic, Default::default())
         .await
         .unwrap();
+
     // Every broker is asked for it sooner or later.
     let at = TopicPartition::new(topic.name.as_str(), 0);
     leader(cluster, &at, |_| true).await;
@@ -178,6 +179,7 @@ async fn read_all(cluster: &Cluster, topic: &str) -> BTreeMap<i32, Vec<(i64, Str
         .assign_topic(topic, &[], Start::Earliest, End::Latest)
         .await
         .unwrap();
+
     let mut found: BTreeMap<i32, Vec<(i64, String)>> = BTreeMap::new();
     let began = Instant::now();
     while !consumer.is_finished() {

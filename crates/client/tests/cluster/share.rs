@@ -27,6 +27,7 @@ async fn filled(cluster: &Cluster, name: &str, partitions: i32, count: u32) -> S
         .create_topic(&topic, Default::default())
         .await
         .unwrap();
+
     let from_the_beginning =
         ConfigChange::Set("share.auto.offset.reset".to_owned(), "earliest".to_owned());
     let group = Resource::Group(topic.name.clone());
@@ -36,6 +37,7 @@ async fn filled(cluster: &Cluster, name: &str, partitions: i32, count: u32) -> S
     {
         outcome.unwrap();
     }
+
     send(cluster, producer::Config::default(), &topic.name, count).await;
     topic.name
 }
@@ -87,11 +89,13 @@ async fn two_members_share_the_records_of_a_topic() {
             }
         }
     }
+
     assert!(seen.values().all(|count| *count == 1), "{seen:?}");
     for member in members {
         let outcomes = member.close(SOON).await.unwrap();
         assert!(outcomes.values().all(Result::is_ok), "{outcomes:?}");
     }
+
     // Everything was accepted, so a later member gets nothing.
     let mut late = member(&cluster, &topic, Acknowledgement::Implicit);
     wait_for_assignment(&mut late).await;
@@ -113,6 +117,7 @@ async fn a_limit_of_records_is_kept_when_it_is_asked_for() {
             ..Default::default()
         };
         send(&cluster, in_one_batch, &topic, 20).await;
+
         let config = Config {
             group_id: topic.clone(),
             acquire,
@@ -199,6 +204,7 @@ async fn a_lock_is_renewed_and_the_record_accepted_later() {
     let mut consumer = member(&cluster, &topic, Acknowledgement::Explicit);
     let batch = next(&mut consumer).await;
     assert!(batch.locked_until > Instant::now());
+
     let at = batch.at.clone();
     consumer
         .acknowledge(&at, 0, AcknowledgeType::Renew)
@@ -206,9 +212,11 @@ async fn a_lock_is_renewed_and_the_record_accepted_later() {
     consumer
         .acknowledge(&at, 1, AcknowledgeType::Accept)
         .unwrap();
+
     let outcomes = consumer.commit().await.unwrap();
     assert!(matches!(outcomes.get(&at), Some(Ok(()))), "{outcomes:?}");
     assert!(consumer.lock_duration().is_some());
+
     // A renewed record does not stand in the way of polling, and is not given out twice.
     assert!(
         consumer
@@ -220,6 +228,7 @@ async fn a_lock_is_renewed_and_the_record_accepted_later() {
     consumer
         .acknowledge(&at, 0, AcknowledgeType::Accept)
         .unwrap();
+
     let outcomes = consumer.commit().await.unwrap();
     assert!(matches!(outcomes.get(&at), Some(Ok(()))), "{outcomes:?}");
     consumer.close(SOON).await.unwrap();
@@ -236,11 +245,13 @@ async fn a_member_that_closes_gives_its_records_back() {
     first
         .acknowledge(&batch.at, 0, AcknowledgeType::Accept)
         .unwrap();
+
     let outcomes = first.close(SOON).await.unwrap();
     assert!(
         matches!(outcomes.get(&batch.at), Some(Ok(()))),
         "{outcomes:?}"
     );
+
     let mut second = member(&cluster, &topic, Acknowledgement::Implicit);
     let mut offsets = Vec::new();
     while offsets.len() < 3 {
@@ -250,6 +261,7 @@ async fn a_member_that_closes_gives_its_records_back() {
                 .map(|(_, offset, _)| offset),
         );
     }
+
     assert_eq!(offsets, [1, 2, 3]);
     second.close(SOON).await.unwrap();
 }

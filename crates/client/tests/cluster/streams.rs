@@ -167,6 +167,7 @@ async fn a_member_learns_what_its_application_lacks() {
     let mut member = StreamsMember::join(&cluster, config);
     let began = Instant::now();
     let mut is_created = false;
+
     loop {
         assert!(began.elapsed() < LIMIT, "created: {is_created}");
         match tokio::time::timeout(LIMIT, member.next()).await.unwrap() {

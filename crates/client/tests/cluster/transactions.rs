@@ -61,6 +61,7 @@ pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
         topics: vec![fetched],
         ..Default::default()
     };
+
     let deadline = Instant::now() + Duration::from_secs(30);
     let answer = loop {
         let connection = cluster.node(leader).await.unwrap();
@@ -72,6 +73,7 @@ pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
         }
         assert!(Instant::now() < deadline, "a transaction stays open");
     };
+
     let aborted = answer.aborted_transactions.unwrap_or_default();
     let mut ended = BTreeSet::new();
     let mut values = Vec::new();
@@ -85,6 +87,7 @@ pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
             one.first_offset <= batch.base_offset.0 && !ended.contains(&one.first_offset)
         });
         let open: Vec<i64> = open.map(|one| one.first_offset).collect();
+
         if batch.attributes.is_control() {
             ended.extend(open);
         } else if open.is_empty() {
@@ -269,6 +272,7 @@ async fn many_transactions_follow_each_other() {
             expected.extend(values);
         }
     }
+
     assert_eq!(committed(&cluster, &topic).await, expected);
     producer.close(Duration::from_secs(10)).await.unwrap();
 }
@@ -328,6 +332,7 @@ async fn a_flush_and_offsets_send_the_records_that_linger() {
     let first = transaction.send(record).await.unwrap();
     transaction.flush().await;
     first.outcome().unwrap().unwrap();
+
     let second = transaction.send(record).await.unwrap();
     let offset = CommittedOffset {
         offset: 1,
@@ -369,9 +374,11 @@ async fn offsets_are_committed_with_the_records() {
         } else {
             transaction.abort().await.unwrap();
         }
+
         let found = group_offset(&cluster, &topic, &at).await;
         assert_eq!(found, Some(3), "after {offset}");
     }
+
     // A member that the group does not have.
     let stranger = GroupMetadata {
         generation: 5,
@@ -408,6 +415,7 @@ pub(crate) async fn group_offset(
         partitions: Some(vec![at.clone()]),
     };
     let deadline = Instant::now() + Duration::from_secs(30);
+
     loop {
         let offsets = admin
             .list_group_offsets(std::slice::from_ref(&of), true)
@@ -439,6 +447,7 @@ async fn a_producer_with_an_id_sends_in_transactions_only() {
         .await
         .unwrap_err();
     assert!(matches!(error, Error::NotInTransaction), "{error}");
+
     let error = Producer::new(&cluster, Config::default())
         .init_transactions()
         .await
@@ -455,6 +464,7 @@ async fn a_refused_record_aborts_its_transaction() {
     let mut producer = producer(&cluster, &topic).await;
     let transaction = producer.begin().await.unwrap();
     send(&transaction, &topic, &["lost"]).await;
+
     let long_ago_in_the_future = Some(i64::MAX / 2);
     let record = Record {
         topic: &topic,
@@ -466,6 +476,7 @@ async fn a_refused_record_aborts_its_transaction() {
         delivery.wait().await.unwrap_err().code(),
         Some(ErrorCode::INVALID_TIMESTAMP)
     );
+
     let error = transaction.commit().await.unwrap_err();
     assert!(matches!(error, Error::TransactionAborted { .. }), "{error}");
     let transaction = producer.begin().await.unwrap();
@@ -545,12 +556,14 @@ async fn a_consumer_sees_what_is_committed() {
                 1 => (round % 4 < 2, two.send(record).await.unwrap()),
                 _ => (true, plain.send(record).await.unwrap()),
             };
+
             // So that each is a batch, in this order.
             delivery.wait().await.unwrap();
             if is_seen {
                 expected.push(value);
             }
         }
+
         for (transaction, commits) in [(two, round % 4 < 2), (one, round % 2 == 0)] {
             let ended = if commits {
                 transaction.commit().await
@@ -642,6 +655,7 @@ async fn a_replay_reads_what_is_committed() {
         .await
         .unwrap();
     let mut values = Vec::new();
+
     for (value, commits) in [("a", true), ("b", false), ("c", true)] {
         let transaction = producer.begin().await.unwrap();
         let record = Record {
@@ -656,12 +670,14 @@ async fn a_replay_reads_what_is_committed() {
             .wait()
             .await
             .unwrap();
+
         // It does not wait for what is open.
         let caught_up = replay.catch_up(|record| values.push(record.value.unwrap()));
         tokio::time::timeout(Duration::from_secs(30), caught_up)
             .await
             .expect("it has an end")
             .unwrap();
+
         let ended = if commits {
             transaction.commit().await
         } else {
@@ -669,6 +685,7 @@ async fn a_replay_reads_what_is_committed() {
         };
         ended.unwrap();
     }
+
     assert_eq!(committed(&cluster, &topic).await, ["a", "c"]);
     replay
         .catch_up(|record| values.push(record.value.unwrap()))

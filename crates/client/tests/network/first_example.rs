@@ -28,6 +28,7 @@ fn the_first_example_reads_what_it_wrote() {
         "--nocapture",
     ]);
     program.env(BOOTSTRAP, broker.address().to_string());
+
     let said = program.output().unwrap();
     let text = String::from_utf8_lossy(&said.stdout).into_owned();
     assert!(
@@ -35,6 +36,7 @@ fn the_first_example_reads_what_it_wrote() {
         "{text}{}",
         String::from_utf8_lossy(&said.stderr)
     );
+
     for line in ["written to partition 0", "read 42 apples at offset 0"] {
         // The harness writes before the first line.
         assert!(

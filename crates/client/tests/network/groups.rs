@@ -56,6 +56,7 @@ async fn read(cluster: Cluster, seen: Arc<Mutex<Seen>>, stop: Arc<tokio::sync::S
         session_timeout: Duration::from_secs(6),
         ..Default::default()
     };
+
     let last = Last::default();
     let mut consumer = Consumer::new(&cluster, config);
     consumer.on_rebalance(last.clone());
@@ -71,6 +72,7 @@ async fn read(cluster: Cluster, seen: Arc<Mutex<Seen>>, stop: Arc<tokio::sync::S
                 continue;
             }
         };
+
         for record in batch.records() {
             let record = record.unwrap();
             let number = number(std::str::from_utf8(record.value.unwrap()).unwrap());
@@ -83,6 +85,7 @@ async fn read(cluster: Cluster, seen: Arc<Mutex<Seen>>, stop: Arc<tokio::sync::S
             seen.reordered += usize::from(before.is_some_and(|before| record.offset.0 <= before));
             seen.repeated += usize::from(!seen.numbers.insert(number));
         }
+
         // One that fails is made up for by the next, or another member reads again.
         let _ = consumer.commit().await;
     }
@@ -95,6 +98,7 @@ async fn a_group_misses_nothing() {
     let network = Network::new(TOPIC, PARTITIONS);
     let cluster = network.cluster().await;
     network.proxy.follow(FaultPlan::new(seed));
+
     let seen = Arc::new(Mutex::new(Seen::default()));
     let stop = Arc::new(tokio::sync::SetOnce::new());
     let members: Vec<_> = (0..MEMBERS)
@@ -103,6 +107,7 @@ async fn a_group_misses_nothing() {
     let until = Instant::now() + STORM;
     let mut wire = network.broker.connect();
     let mut written = 0;
+
     for nth in 0.. {
         if Instant::now() >= until {
             break;
@@ -116,6 +121,7 @@ async fn a_group_misses_nothing() {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     network.proxy.behave();
     // Requests that were swallowed in the storm would be waited for.
     network.proxy.cut();
@@ -130,6 +136,7 @@ async fn a_group_misses_nothing() {
     for member in members {
         soon(member).await.unwrap();
     }
+
     let seen = seen.lock().unwrap();
     let lost = missing(expected(), &seen.numbers);
     println!(

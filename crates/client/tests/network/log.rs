@@ -57,6 +57,7 @@ pub(crate) fn compare(
                 usize::from(last.insert(writer, nth).is_some_and(|before| before > nth));
         }
     }
+
     for (number, place) in acknowledged {
         match places.get(number) {
             None => faults.lost += 1,

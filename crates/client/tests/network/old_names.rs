@@ -35,6 +35,7 @@ fn earlier_names_are_the_same_types() {
         None::<properties::Error>,
         None::<transport::settings::Error>,
     );
+
     let _ = Connection::send_without_answer::<ProduceRequest>;
     let _ = transport::Connection::send_without_answer::<ProduceRequest>;
     let _ = transport::Peers::ask::<ProduceRequest>;

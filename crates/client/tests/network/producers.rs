@@ -39,6 +39,7 @@ async fn write(
             value: Some(value.as_bytes()),
             ..Default::default()
         };
+
         // One that finds no metadata in time is not sent.
         if let Ok(delivery) = producer.send(record).await {
             deliveries.push(((writer, nth), delivery));
@@ -47,6 +48,7 @@ async fn write(
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
+
     // An error is of a record that was given up; which one is seen below.
     let _ = soon(producer.flush()).await;
     deliveries
@@ -57,6 +59,7 @@ async fn storm(config: Config) {
     let network = Network::new(TOPIC, PARTITIONS);
     let cluster = network.cluster().await;
     network.proxy.follow(FaultPlan::new(seed));
+
     let until = Instant::now() + STORM;
     let writers: Vec<_> = (0..PRODUCERS)
         .map(|writer| {
@@ -65,6 +68,7 @@ async fn storm(config: Config) {
             tokio::spawn(async move { write(&cluster, writer, config, until).await })
         })
         .collect();
+
     while Instant::now() < until {
         tokio::time::sleep(STORM / 10).await;
         network.proxy.cut();
@@ -73,6 +77,7 @@ async fn storm(config: Config) {
         tokio::time::sleep(STORM / 20).await;
         network.proxy.thaw();
     }
+
     network.proxy.behave();
     let mut acknowledged = BTreeMap::new();
     let mut sent = 0;
@@ -86,6 +91,7 @@ async fn storm(config: Config) {
             }
         }
     }
+
     let mut wire = network.broker.connect();
     let partitions: Vec<Vec<(i64, Number)>> = (0..PARTITIONS)
         .map(|partition| {
@@ -95,6 +101,7 @@ async fn storm(config: Config) {
                 .collect()
         })
         .collect();
+
     let found: BTreeMap<Number, i64> = partitions
         .iter()
         .flatten()

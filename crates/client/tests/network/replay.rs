@@ -85,6 +85,7 @@ async fn a_replay_misses_and_repeats_nothing() {
         .await
         .unwrap();
     network.proxy.follow(FaultPlan::new(seed));
+
     let until = Instant::now() + STORM;
     let mut wire = network.broker.connect();
     let mut read: BTreeMap<i32, Vec<u32>> = BTreeMap::new();
@@ -105,6 +106,7 @@ async fn a_replay_misses_and_repeats_nothing() {
         };
         let _ = tokio::time::timeout(Duration::from_millis(10), replay.catch_up(keep)).await;
     }
+
     network.proxy.behave();
     network.proxy.cut();
     let mut keep = |record: ConsumedRecord| {
@@ -115,6 +117,7 @@ async fn a_replay_misses_and_repeats_nothing() {
     while let Err(error) = soon(replay.catch_up(&mut keep)).await {
         println!("a call failed: {error}");
     }
+
     println!(
         "{written} written, {} requests harmed",
         network.proxy.faults()

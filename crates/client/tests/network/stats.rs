@@ -104,6 +104,7 @@ async fn a_consumer_counts_what_it_reads_and_commits() {
         .broker
         .connect()
         .append("counted", 0, &["a", "b", "c"]);
+
     let config = consumer::Config {
         group_id: Some("g".to_owned()),
         on_out_of_range: OnOutOfRange::Earliest,
@@ -116,6 +117,7 @@ async fn a_consumer_counts_what_it_reads_and_commits() {
     for _ in 0..2 {
         soon(consumer.next()).await.unwrap().unwrap();
     }
+
     assert_eq!(consumer.stats().most_lag, Some(1));
     soon(consumer.next()).await.unwrap().unwrap();
     soon(consumer.commit()).await.unwrap();
@@ -131,6 +133,7 @@ async fn a_consumer_counts_what_it_reads_and_commits() {
                 .is_none()
         );
     }
+
     let stats = consumer.stats();
     assert_eq!(
         (stats.records, stats.batches, stats.most_lag),

@@ -40,6 +40,7 @@ async fn a_producer_that_may_not_wait_sends_and_harms_nobody() {
                 ..Default::default()
             },
         );
+
         let record = Record {
             topic: "t",
             value: Some(b"1"),
@@ -55,6 +56,7 @@ async fn a_producer_that_may_not_wait_sends_and_harms_nobody() {
         };
         soon(soon(sent).await.wait()).await.unwrap();
     }
+
     // One for whatever any broker can answer, and one for the leader.
     assert!(connections.load(Relaxed) <= 2, "{connections:?}");
 }
@@ -108,6 +110,7 @@ async fn a_record_that_expires_names_the_broker_that_is_gone() {
         .await
         .unwrap();
     drop(network);
+
     let error = soon(producer.send(record).await.unwrap().wait())
         .await
         .unwrap_err();
@@ -137,6 +140,7 @@ async fn records_reach_partitions_that_their_topic_gains() {
             .partition
     };
     assert_eq!(send(0).await, 0);
+
     let grown = [NewPartitions {
         topic: "t".to_owned(),
         total: 3,
@@ -171,6 +175,7 @@ async fn a_large_record_gets_room_among_small_ones() {
             })
         })
         .collect();
+
     for _ in 0..5 {
         let record = Record {
             topic: "t",

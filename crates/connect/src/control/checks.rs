@@ -66,6 +66,7 @@ impl Connect {
         if infos.error_count > 0 {
             return Ok(infos);
         }
+
         let shared = self.shared.clone();
         let tried = Box::pin(async move {
             let mut connector = shared.connector(&resolved)?;
@@ -83,6 +84,7 @@ impl Connect {
                 Ok(findings)
             }
         });
+
         let findings = isolated(tried)
             .await
             .unwrap_or_else(|error| vec![Finding::new("connector.class", error.to_string())]);
@@ -106,6 +108,7 @@ impl Connect {
         if let Some(refusal) = infos.refusal() {
             return Err(Problem::Invalid(refusal));
         }
+
         let shared = self.shared.clone();
         let preview = Box::pin(async move { preview::preview(&shared, &resolved, count).await });
         let mut previewed = isolated(preview)
@@ -142,6 +145,7 @@ impl Connect {
                 java::CHOICE
             )));
         }
+
         let invalid = |error: Error| Problem::Invalid(error.to_string());
         let resolved = self.shared.resolve(settings).await.map_err(invalid)?;
         let definition = self.shared.definition(&resolved).ok();
@@ -149,6 +153,7 @@ impl Connect {
         let (mut infos, notices) =
             validation::validate(&self.shared.catalogue, &self.shared.defaults, &resolved)
                 .map_err(|error| Problem::Invalid(secrets.hide(&error.to_string())))?;
+
         for notice in notices {
             tracing::warn!(
                 connector = settings.get("name"),
@@ -156,6 +161,7 @@ impl Connect {
                 secrets.hide(&notice.to_string())
             );
         }
+
         for value in infos.configs.iter_mut().map(|info| &mut info.value) {
             value
                 .value
@@ -163,10 +169,12 @@ impl Connect {
                 .chain(&mut value.errors)
                 .for_each(|text| *text = secrets.hide(text));
         }
+
         for key in secrets::unknown(definition.as_ref(), &resolved) {
             let error = "the password is `[hidden]`, which stands for a known one, but no connector of this name has one; write the password";
             infos.add_error(key, error.to_owned());
         }
+
         if infos.error_count == 0 {
             // The connector knows which settings do not fit each other.
             let shared = self.shared.clone();
@@ -187,6 +195,7 @@ impl Connect {
                     &*connector,
                 ))
             };
+
             match isolated(Box::pin(create)).await {
                 Ok(findings) => {
                     findings.into_iter().for_each(|finding| {
@@ -200,6 +209,7 @@ impl Connect {
                 }
             }
         }
+
         Ok(Validation {
             infos,
             resolved,
@@ -217,6 +227,7 @@ impl Connect {
         if let Some(known) = known.filter(|_| !settings.contains_key(TEAM_MARK)) {
             secrets::restore(&mut settings, &known.config);
         }
+
         let own = settings
             .entry("name".to_owned())
             .or_insert_with(|| name.to_owned());
@@ -226,6 +237,7 @@ impl Connect {
             );
             return Err(Problem::Invalid(text));
         }
+
         let Validation {
             mut infos,
             resolved,
@@ -241,6 +253,7 @@ impl Connect {
                 infos.add_error(&key, secrets.hide(&format!("{message} {advice}")));
             }
         }
+
         if let Some(refusal) = infos.refusal() {
             return Err(Problem::Invalid(refusal));
         }

@@ -84,9 +84,11 @@ impl Connect {
             .map(Into::into);
         let group = GroupConfig::new(&config)?;
         let clients = Clients::new(&config);
+
         // Invalid settings of the clients are reported when one connects. They leave no users.
         let security = security::open(&config, clients.connection_config().ok())?;
         let library = clients.connection_config().ok().map(wasm::open);
+
         // A SQL server in this process shares the limits, so a default must not replace its setting.
         let given = |key: &str| {
             settings
@@ -96,6 +98,7 @@ impl Connect {
         wasm::FUEL.set(given("mainstem.wasm.fuel"));
         wasm::INSTANCE_MEMORY.set(given("mainstem.wasm.instance.memory.bytes"));
         wasm::MEMORY.set(given("mainstem.wasm.memory.bytes"));
+
         let (to_group, requests) = mpsc::channel(64);
         let (messages, inbox) = mpsc::channel(64);
         let (group_view, seen) = watch::channel(GroupView::default());
@@ -106,6 +109,7 @@ impl Connect {
             ));
             Arc::new(GroupLink::new(group, offsets, to_group, seen))
         });
+
         let offsets: Arc<dyn OffsetStore> = match &group {
             Some(link) => link.offsets.clone(),
             None => Arc::new(FileOffsets::open(path)?),
@@ -130,6 +134,7 @@ impl Connect {
             catalogue,
             config,
         });
+
         let (changed, changes) = watch::channel(0);
         if let Some(link) = &group {
             spawn(actor::run(
@@ -151,6 +156,7 @@ impl Connect {
             )?;
             spawn(standalone::run(shared.clone(), file, inbox, changed));
         }
+
         if let Some(java) = shared.java.clone() {
             spawn(
                 Supervisor {
@@ -161,6 +167,7 @@ impl Connect {
                 .run(changes.clone()),
             );
         }
+
         Ok(Self {
             shared,
             messages,
@@ -284,6 +291,7 @@ impl Connect {
                 }
             }
         };
+
         let late = || {
             Err(Problem::Failed(
                 "Request timed out. The connector does not divide its work".to_owned(),
@@ -323,6 +331,7 @@ impl Connect {
         let Some(worker) = self.shared.java.as_ref().filter(|_| is_foreign) else {
             return self.put(name, settings).await.map(drop);
         };
+
         let failed = |error: Error| Problem::Failed(error.to_string());
         let path = connector_path(name, "/config").map_err(failed)?;
         let body = serde_json::json!(settings);
@@ -334,6 +343,7 @@ impl Connect {
         if status.is_success() {
             return Ok(());
         }
+
         Err(Problem::Invalid(
             Secrets::new(Some(&passwords), &settings, &settings).hide(message_of(&body)),
         ))

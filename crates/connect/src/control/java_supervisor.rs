@@ -44,6 +44,7 @@ impl Supervisor {
         let connectors = self.java.connectors().await?;
         let statuses = self.java.statuses(&connectors).await?;
         schedule.0.retain(|name, _| connectors.contains_key(name));
+
         let mut report = Report::default();
         for ((name, connector), status) in connectors.iter().zip(statuses) {
             let failures = count(&status, "FAILED");
@@ -119,6 +120,7 @@ impl RestartSchedule {
                 },
             );
         }
+
         let is_due = timer.due().is_some_and(|due| due <= now);
         if is_due {
             timer.note_start(now);

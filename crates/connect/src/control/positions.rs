@@ -58,6 +58,7 @@ impl Connect {
                     .await?
                     .parse()
             };
+
             let offsets = in_time(Box::pin(read)).await?;
             let position = |(partition, offset): (Arc<Document>, Document)| Position {
                 partition: Some((*partition).clone()),
@@ -67,6 +68,7 @@ impl Connect {
             positions.cold_sort_by_key(|position| format!("{:?}", position.partition));
             return Ok(positions);
         }
+
         let (admin, group) = self.consumer_group(name, &connector).await?;
         let committed = match admin.group_offsets(&group).await {
             Ok(committed) => committed,
@@ -76,6 +78,7 @@ impl Connect {
             }) => Default::default(),
             Err(error) => return Err(failed(&error.into())),
         };
+
         let position = |(at, committed): (TopicPartition, CommittedOffset)| Position {
             partition: Some(document([
                 ("kafka_topic", (*at.topic).into()),
@@ -118,6 +121,7 @@ impl Connect {
         guard
             .require(Operation::Describe.on_group(group(name, &settings)))
             .map_err(|error| Problem::Invalid(error.to_string()))?;
+
         let admin = self
             .shared
             .clients
@@ -137,6 +141,7 @@ impl Connect {
             let text = "Partitions / offsets need to be provided for an alter offsets request";
             return Err(Problem::Invalid(text.to_owned()));
         }
+
         let connector = self.connector(name).await?;
         if connector.target != Target::Stopped {
             let text = format!(
@@ -144,6 +149,7 @@ impl Connect {
             );
             return Err(Problem::Invalid(text));
         }
+
         admit(&self.shared, &connector.config)
             .await
             .map_err(|error| Problem::Invalid(error.trace()))?;
@@ -156,6 +162,7 @@ impl Connect {
             };
             timeout(REQUEST_TIMEOUT, end.wait()).await.map_err(late)?;
         }
+
         match connector.kind {
             Kind::Source => self.alter_source(name, &connector, positions).await?,
             _ => self.alter_sink(name, &connector, positions).await?,
@@ -174,6 +181,7 @@ impl Connect {
                 "Connector {name} has no loss to accept"
             )));
         }
+
         for loss in &losses {
             tracing::warn!(connector = name, loss, "a loss was accepted");
         }
@@ -239,6 +247,7 @@ impl Connect {
                 .collect()
         };
         let shared = &self.shared;
+
         let Some(group) = self.exactly_once() else {
             let offsets = self.offset_store(settings).await?;
             let changes = match changes {
@@ -247,6 +256,7 @@ impl Connect {
             };
             return offsets.write(name, changes).await;
         };
+
         // A task on a worker that the group has lost must not commit afterwards.
         group.request_fencing(shared, name).await?;
         if !self
@@ -258,6 +268,7 @@ impl Connect {
                 "the connector was resumed or deleted before its offsets were modified",
             ));
         }
+
         let id = group.transactional_id(name, 0);
         let transaction_timeout = Boundary::Poll.transaction_timeout();
         let producer = shared
@@ -283,6 +294,7 @@ impl Connect {
             .authorizer
             .guard(&connector.config)
             .map_err(denied)?;
+
         let Some(positions) = positions else {
             guard
                 .require(Operation::Delete.on_group(&group))
@@ -296,6 +308,7 @@ impl Connect {
                 Err(error) => Err(failed(&error.into())),
             };
         };
+
         let mut set = Vec::new();
         let mut forgotten = Vec::new();
         for position in positions {
@@ -317,11 +330,13 @@ impl Connect {
                 None => forgotten.push(at),
             }
         }
+
         if !forgotten.is_empty() {
             guard
                 .require(Operation::Delete.on_group(&group))
                 .map_err(denied)?;
         }
+
         let problem = |error: client::Error| failed(&error.into());
         if !set.is_empty() {
             let altered = admin
@@ -329,6 +344,7 @@ impl Connect {
                 .await;
             altered.all::<Vec<_>>().map_err(problem)?;
         }
+
         if !forgotten.is_empty() {
             admin
                 .delete_group_offsets(&group, &forgotten)
@@ -368,6 +384,7 @@ fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), 
             "The partition for a sink connector offset must contain the keys 'kafka_topic' and 'kafka_partition'",
         ));
     };
+
     let index = number(index)
         .and_then(|index| i32::try_from(index).ok())
         .filter(|index| *index >= 0);
@@ -376,6 +393,7 @@ fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), 
             "Partition values for sink connectors need to be integers, and topics texts",
         ));
     };
+
     let Some(offset) = &position.offset else {
         return Ok((TopicPartition::new(topic, index), None));
     };
@@ -384,6 +402,7 @@ fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), 
             "The offset for a sink connector should either be null or contain the key 'kafka_offset'",
         ));
     };
+
     let Some(offset) = number(offset).filter(|offset| *offset >= 0) else {
         let shown = offset
             .as_str()

@@ -91,6 +91,7 @@ pub(crate) async fn run(
             }
         }
     };
+
     let mut actor = Actor {
         worker: Worker::new(shared.clone(), link.clone(), reports),
         link,
@@ -115,11 +116,13 @@ pub(crate) async fn run(
         view: Herder::default(),
         is_stale: true,
     };
+
     for message in waiting {
         if let Some(done) = actor.message(message).await {
             return actor.stop(done).await;
         }
     }
+
     let mut health_checks = tokio::time::interval(HEALTH_INTERVAL);
     loop {
         let pause = actor.pause();
@@ -267,6 +270,7 @@ impl Actor {
                 Action::ResumeTask(id) => self.worker.set_paused(&id, false),
             }
         }
+
         for end in ends {
             end.wait().await;
         }
@@ -301,6 +305,7 @@ impl Actor {
                 _ = response.send(self.may_write(&id, run).await)
             }
         }
+
         // All of them read the topic of configurations.
         self.step().await;
     }

@@ -86,6 +86,7 @@ impl GroupConfig {
                     .collect(),
             })
         };
+
         let partitions = |key: &str| Some(worker.int(key));
         Ok(Some(Self {
             member: client::group::Config {

@@ -56,6 +56,7 @@ async fn own_topic(
     if named.is_none() && !group.is_exactly_once() {
         return Ok(None);
     }
+
     let of_worker = &group.config.offsets;
     let name = named.unwrap_or(&of_worker.name).to_owned();
     let cluster = shared.clients.producer_cluster(settings).await?;
@@ -63,10 +64,12 @@ async fn own_topic(
     if name == of_worker.name && id(&cluster) == id(&shared.clients.cluster().await?) {
         return Ok(None);
     }
+
     let mut admin = shared.clients.admin(settings).await?;
     if id(admin.cluster()) != id(&cluster) {
         admin = Admin::new(&cluster);
     }
+
     let topic = GroupTopic {
         name,
         key: "offsets.storage.topic",

@@ -172,6 +172,7 @@ pub(super) async fn send_to_leader(
         group_view.key.as_ref().filter(|_| group_view.is_sessioned),
         &body,
     ));
+
     let path = format!("{path}?forward=false");
     let response = send(
         (&group_view.leader_url, group_view.tls.clone()),
@@ -181,6 +182,7 @@ pub(super) async fn send_to_leader(
         body.into(),
     )
     .await?;
+
     if response.status.is_success() {
         return Ok(());
     }
@@ -219,6 +221,7 @@ mod tests {
         };
         let to = |url: &str| Destination::Other(url.to_owned());
         let path = |text: &'static str| text.split('/').collect::<Vec<_>>();
+
         for (text, from_follower, from_leader) in [
             ("connectors", to(leader), Destination::Here),
             ("connectors/a/pause", Destination::Here, Destination::Here),
@@ -246,6 +249,7 @@ mod tests {
                 "{text}"
             );
         }
+
         assert_eq!(
             GroupView::default().destination(false, &["connectors"]),
             Destination::Nobody

@@ -137,6 +137,7 @@ impl GroupLink {
             stall,
             ..
         } = task;
+
         let is_current = async || {
             let verified = ask(&self.messages, |sender| {
                 GroupMessage::VerifyTask(id.clone(), *run, sender)
@@ -144,11 +145,13 @@ impl GroupLink {
             .await;
             verified.map_err(|problem| Error::new(problem.to_string()))
         };
+
         loop {
             metrics.waits(Some(
                 "the leader, which fences the connector's earlier tasks".to_owned(),
             ));
             self.request_fencing(shared, &id.connector).await?;
+
             // Without the first check, a replaced task would fence its successor.
             if is_current().await? {
                 metrics.waits(Some("the transaction coordinator".to_owned()));
@@ -186,6 +189,7 @@ impl GroupLink {
                 let path = format!("/connectors/{}/fence", web::percent_encode(connector));
                 forward::send_to_leader(&group_view, web::Method::PUT, &path, Vec::new()).await
             };
+
             match fenced {
                 Ok(()) => return Ok(()),
                 Err(error) if started.elapsed() >= FENCING_TIMEOUT => {
@@ -201,6 +205,7 @@ impl GroupLink {
                     );
                 }
             }
+
             sleep(backoff).await;
             backoff = (backoff * 2).min(RETRY_BACKOFF);
         }
@@ -219,6 +224,7 @@ impl GroupLink {
         })
         .await??;
         let Some(round) = planned else { return Ok(()) };
+
         if round.zombies > 0 {
             let fenced = self.fence_producers(shared, &round).await;
             fenced.map_err(|error| Problem::Failed(error.trace()))?;
@@ -228,6 +234,7 @@ impl GroupLink {
                 "fenced the producers of earlier tasks"
             );
         }
+
         ask(&self.messages, |sender| {
             GroupMessage::CompleteFencing(round, sender)
         })

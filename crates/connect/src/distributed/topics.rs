@@ -39,6 +39,7 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
         .describe_configs(&[Resource::Topic(name.clone())], &options)
         .await
         .only();
+
     // Somebody who may not ask may still use the topic.
     let policy = described
         .ok()
@@ -48,6 +49,7 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
             "the topic {name} for `{key}` must have `cleanup.policy=compact`, or it forgets what the workers need"
         )));
     }
+
     let missing = |error| {
         Error::retriable(format!("cannot find the topic {name} for `{key}`")).because(error)
     };
@@ -58,6 +60,7 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
         .map(|partition| partition.replicas.len())
         .min()
         .unwrap_or(0);
+
     if let Some(configured) = topic
         .replication_factor
         .filter(|configured| replicas < usize::from(configured.unsigned_abs()))
@@ -70,6 +73,7 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
             "the topic exists with fewer replicas than `{factor}`; `mainstem cluster replicate {name} -r {configured}` adds them"
         );
     }
+
     let partitions = found.partitions.len();
     if *key == "config.storage.topic" && partitions != 1 {
         return Err(Error::new(format!(
@@ -143,6 +147,7 @@ pub(super) async fn read_to_end(
     let admin = Admin::new(cluster);
     let mut ends = BTreeMap::new();
     let mut backoff = Duration::from_millis(1);
+
     // This finds the partitions, also new ones.
     replay.catch_up(&mut *apply).await?;
     loop {
@@ -161,6 +166,7 @@ pub(super) async fn read_to_end(
                 .and_modify(|end: &mut i64| *end = present.min(*end))
                 .or_insert(present);
         }
+
         if ends.iter().all(|(at, end)| {
             positions
                 .get(at)
@@ -168,6 +174,7 @@ pub(super) async fn read_to_end(
         }) {
             return Ok(());
         }
+
         sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
         replay.catch_up(&mut *apply).await?;
@@ -246,6 +253,7 @@ impl TopicOffsets {
                 offsets: Offsets::default(),
             });
         }
+
         let OffsetClients {
             cluster,
             replay,
@@ -289,6 +297,7 @@ impl OffsetStore for TopicOffsets {
                 .await?;
                 *reader = Some((replay, Offsets::default()));
             }
+
             let (replay, losses) = reader.as_mut().expect("it was opened above");
             let prefix = format!("[\"{LOSSES_PREFIX}");
             let apply: RecordHandler<'_> = &mut |record| {
@@ -319,6 +328,7 @@ impl OffsetStore for TopicOffsets {
                     deliveries.push(send(producer, &self.topic, &record).await?);
                 }
             }
+
             for delivery in deliveries {
                 delivery.wait().await?;
             }

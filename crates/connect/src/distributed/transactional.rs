@@ -83,8 +83,10 @@ async fn run(
         dead_letters,
         support,
     } = source;
+
     let boundary = Boundary::new(config, context.flush_interval);
     let settings = config.settings();
+
     // The worker waits for the end of a task that it stops, and does not answer it meanwhile.
     let stop = stop_requested(context.commands.clone());
     let start = async {
@@ -104,17 +106,20 @@ async fn run(
         context.metrics.waits(None);
         Ok::<_, Error>((producer, offsets))
     };
+
     let (producer, mut offsets) = select! {
         biased;
         () = stop => return Ok(()),
         started = start => started?,
     };
+
     // Such a connector has declared that offsets will cover all of its records.
     let waits_for_offsets = support == ExactlyOnceSupport::Supported;
     source::start(context.stall, &mut *task, offsets.take_initial()).await?;
     if let Some(codecs) = task.topic_codecs() {
         producer.use_topic_codecs(codecs);
     }
+
     let mut sender = Sender {
         context,
         writer: Writer {
@@ -133,6 +138,7 @@ async fn run(
         sent: task.wants_written_records().then(Vec::new),
         written: Vec::new(),
     };
+
     let outcome = sender.work(&mut *task).await;
     // Otherwise readers would wait for the transaction's timeout.
     let _ = tokio::time::timeout(sender.context.flush_timeout, sender.writer.abort()).await;
@@ -203,10 +209,12 @@ impl Sender {
             let Some(room) = self.meanwhile(budget.room()).await? else {
                 break;
             };
+
             let started = Instant::now();
             let Some(polled) = self.meanwhile(task.poll(room)).await? else {
                 break;
             };
+
             self.context.note_poll(task, polled.as_ref().err());
             match polled {
                 Ok(records) => {
@@ -256,6 +264,7 @@ impl Sender {
                 },
             }
         }
+
         self.commit_if_possible().await?;
         self.confirm(task).await
     }
@@ -350,6 +359,7 @@ impl Sender {
         if let Some(end) = ends.get(&0) {
             self.end_transaction(*end).await?;
         }
+
         let mut last = None;
         let mut bytes = 0;
         for (count, record) in (1..).zip(records) {
@@ -365,9 +375,11 @@ impl Sender {
                 (last, bytes) = (None, 0);
             }
         }
+
         self.in_flight
             .extend(last.map(|last| (last, self.context.budget.take(bytes as u64))));
         self.context.metrics.active.set(self.size);
+
         // Between two transactions of the connector, nothing else would commit them.
         let alone = (self.is_defined_by_task && self.boundaries.is_empty())
             .then_some(TransactionEnd::Commit);
@@ -396,6 +408,7 @@ impl Sender {
                         "Source tasks may not produce to their own offsets topics when exactly-once support is enabled",
                     ));
                 }
+
                 if self.topics.prepare(&record.topic).await? {
                     self.context.report_topic(&record.topic);
                 }
@@ -462,6 +475,7 @@ impl Sender {
             return Ok(());
         }
         self.send_dead_letters().await?;
+
         let started = Instant::now();
         let positions = self.boundaries.take(started);
         let changes = changes(&positions);
@@ -482,6 +496,7 @@ impl Sender {
             }
             writer.commit().await
         };
+
         let written = Context::within(context.stall, "the commit", async {
             write.await.map_err(failed)
         })
@@ -490,6 +505,7 @@ impl Sender {
             .metrics
             .committed(written.is_ok(), started.elapsed());
         written?;
+
         let size = std::mem::take(&mut self.size);
         let sent = self.sent.as_mut().map(std::mem::take).unwrap_or_default();
         if end == TransactionEnd::Commit {
@@ -502,6 +518,7 @@ impl Sender {
                 ));
             }
         }
+
         self.context.metrics.active.set(0);
         self.in_flight.clear();
         self.offsets

@@ -50,6 +50,7 @@ impl Play {
             }]
         );
         assert!(!play.connector().is_settled());
+
         let started = play.divide(1, &["x", "y"]);
         assert_eq!(started, [start(0, 2), start(1, 3)]);
         play.started(0, 2);
@@ -139,6 +140,7 @@ fn a_new_configuration_restarts_all_tasks() {
         }]
     );
     assert_eq!(play.divide(4, &["x", "y"]), [start(0, 5), start(1, 6)]);
+
     let exists = play.herder.request(
         play.start,
         Request::Create("a".to_owned(), new("3"), Target::Running),
@@ -163,6 +165,7 @@ fn connectors_pause_and_stop() {
         play.ask(aim(Target::Running)),
         [ResumeTask(id(0)), ResumeTask(id(1))]
     );
+
     let stopped = StopConnector {
         name: "a".to_owned(),
         is_deleted: false,
@@ -196,6 +199,7 @@ fn a_deleted_connector_cleans_up_after_its_tasks() {
     );
     assert!(play.herder.connector("a").is_none());
     assert_eq!(play.divide(1, &["x"]), []);
+
     let unknown = play
         .herder
         .request(play.start, Request::Delete("a".to_owned()))
@@ -222,6 +226,7 @@ fn failed_tasks_start_again_after_a_pause_that_grows() {
         play.started(0, run);
         assert_eq!(play.states()[1], State::Running);
     }
+
     play.now += Duration::from_secs(301);
     play.fail(0, run);
     assert_eq!(
@@ -246,6 +251,7 @@ fn restarts_can_be_limited_to_what_failed() {
         play.states(),
         [State::Running, State::Running, State::Restarting]
     );
+
     let connector = StartConnector {
         name: "a".to_owned(),
         run: 5,
@@ -255,6 +261,7 @@ fn restarts_can_be_limited_to_what_failed() {
         [connector, start(0, 6), start(1, 7)]
     );
     assert_eq!(play.ask(Request::RestartTask(id(1))), [start(1, 8)]);
+
     let unknown = play
         .herder
         .request(play.start, Request::RestartTask(id(2)))

@@ -110,6 +110,7 @@ impl Catalogue {
                 version: plugin.version.clone(),
             }
         }
+
         let mut all: Vec<_> = self
             .connectors
             .iter()

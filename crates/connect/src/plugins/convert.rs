@@ -147,6 +147,7 @@ impl Converter for ByteArray {
                 "Invalid schema type for ByteArrayConverter: {kind}"
             )));
         }
+
         match &data.value {
             Value::Null => Ok(None),
             Value::Bytes(bytes) => Ok(Some(bytes.to_bytes())),
@@ -177,6 +178,7 @@ impl Converter for Boolean {
                 "Invalid schema type for BooleanConverter: {kind}"
             )));
         }
+
         match &data.value {
             Value::Null => Ok(None),
             Value::Boolean(true) => Ok(Some(Bytes::from_static(&[1]))),

@@ -110,6 +110,7 @@ pub(crate) fn write<'a>(entries: impl ExactSizeIterator<Item = (&'a [u8], &'a [u
             .to_be_bytes()
     };
     let size = entries.len();
+
     // The smallest capacity that Java chooses for so many entries.
     let capacity = (size + size / 3 + 1).next_power_of_two().max(16);
     let mut bytes = MAP.to_vec();
@@ -118,6 +119,7 @@ pub(crate) fn write<'a>(entries: impl ExactSizeIterator<Item = (&'a [u8], &'a [u
     bytes.extend(BLOCK);
     bytes.extend(number(capacity));
     bytes.extend(number(size));
+
     let mut class = FIRST_ARRAY;
     for part in entries.flat_map(|(key, value)| [key, value]) {
         bytes.extend(class);
@@ -125,6 +127,7 @@ pub(crate) fn write<'a>(entries: impl ExactSizeIterator<Item = (&'a [u8], &'a [u
         bytes.extend(part);
         class = NEXT_ARRAY;
     }
+
     bytes.push(END);
     bytes
 }
@@ -152,6 +155,7 @@ mod tests {
                 "{\"position\":13}".to_owned()
             )
         );
+
         let entries = entries
             .iter()
             .map(|(key, value)| (&key[..], value.as_deref().unwrap()));

@@ -66,12 +66,14 @@ impl NamedFields {
             .retain(|(_, name)| !fields.contains(&name.as_str()));
         self.searched += 1;
         self.has_schema |= data.schema.is_some();
+
         for field in fields {
             if self.known.len() < MAX_KNOWN_FIELDS && !self.known.iter().any(|known| known == field)
             {
                 self.known.push(field.to_owned());
             }
         }
+
         if self.searched == 1 {
             self.missing()
         } else {
@@ -101,6 +103,7 @@ impl NamedFields {
                     )
                 }
             };
+
             let records = if self.searched == 1 {
                 "the first record has"
             } else {
@@ -175,6 +178,7 @@ impl HiddenFields {
         else {
             return Vec::new();
         };
+
         let is_same =
             |kind: &KindOfRecord| kind.topic == record.topic && kind.schema.name() == schema.name();
         match self.kinds.iter().position(is_same) {
@@ -200,10 +204,12 @@ impl HiddenFields {
                 });
             }
         }
+
         let kind = &mut self.kinds[0];
         if Arc::ptr_eq(&kind.schema, schema) {
             return Vec::new();
         }
+
         let mut lost = Vec::new();
         for ((key, name), presence) in self.names.iter().zip(&mut kind.fields) {
             let has_field = schema.field(name).is_some();
@@ -235,6 +241,7 @@ impl HiddenFields {
                 });
             }
         }
+
         kind.schema = Arc::clone(schema);
         lost
     }
@@ -283,6 +290,7 @@ mod tests {
             "a tombstone has no fields"
         );
         assert!(named.missing().is_empty());
+
         let expected =
             "transforms.mask.fields: the first record has no field emial; did you mean email?";
         assert_eq!(
@@ -332,6 +340,7 @@ mod tests {
             );
             texts(hidden.lost(&record, &record.value))
         };
+
         let none = [""; 0];
         assert_eq!(lost("users", &["id", "email"]), none);
         assert_eq!(lost("orders", &["id"]), none, "another table never had it");

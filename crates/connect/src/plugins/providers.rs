@@ -63,6 +63,7 @@ impl Providers {
                     .map(PathBuf::from)
                     .collect()
             };
+
             let provider = match class.rsplit('.').next().unwrap_or(class) {
                 "FileConfigProvider" => Provider::File(paths()),
                 "DirectoryConfigProvider" => Provider::Directory(paths()),

@@ -66,6 +66,7 @@ pub fn all() -> Vec<Plugin<dyn Transformation>> {
             value_to_key::ValueToKey::new,
         ),
     ];
+
     let mut both = |pair: [Plugin<dyn Transformation>; 2]| all.extend(pair);
     both(pair("Cast", &cast::definition(), cast::Cast::new));
     both(pair(

@@ -156,6 +156,7 @@ impl Call {
             .and_then(|kind| kind.to_str().ok())
             .unwrap_or_default();
         let kind = kind.split(';').next().unwrap_or_default().trim();
+
         if !kind.eq_ignore_ascii_case("application/json") && !bytes.is_empty() {
             let text =
                 "HTTP 415 Unsupported Media Type: send the header `Content-Type: application/json`";
@@ -164,6 +165,7 @@ impl Call {
                 text.to_owned(),
             ));
         }
+
         // Editors on Windows put a byte-order mark in front.
         let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
         if text.trim_ascii().is_empty() {

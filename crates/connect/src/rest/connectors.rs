@@ -126,6 +126,7 @@ impl Api {
             state.insert("health".to_owned(), json!(health));
             state
         };
+
         let mut status = json!({
             "name": name,
             "connector": self.state(&connector.status, connector),
@@ -213,12 +214,14 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
         .await?
         .into_iter();
     all.retain(|_| is_visible.next() == Some(true));
+
     let expanded: Vec<_> = call.parameters("expand").collect();
     let shows_config = call
         .caller
         .has(&rights(&all, Operation::DescribeConfigs))
         .await?;
     let mut listing = Map::new();
+
     for ((name, connector), shows_config) in all.into_iter().zip(shows_config) {
         let mut parts = Map::new();
         if expanded.contains(&"status") {
@@ -229,6 +232,7 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
         }
         listing.insert(name, parts.into());
     }
+
     Box::pin(call.list_java(&mut listing)).await?;
     Ok(Json(if expanded.is_empty() {
         listing.keys().cloned().collect()
@@ -260,6 +264,7 @@ async fn create(mut call: Call) -> ApiResult<Response> {
     call.caller
         .require(&[on_connector(Operation::AlterConfigs, &name)])
         .await?;
+
     let target = match initial_state
         .as_deref()
         .map(str::to_ascii_uppercase)
@@ -274,16 +279,20 @@ async fn create(mut call: Call) -> ApiResult<Response> {
             )));
         }
     };
+
     let reservation = call.reserve(&name)?;
     call.choose_worker(&name, &config).await?;
+
     // The worker that has the name may lack the class, and would report only that.
     if reservation.is_some() && call.stored_config(&name).await.is_ok() {
         return Err(Problem::from(Refusal::Exists(name)).into());
     }
+
     let config = call.with_owner(&name, config).await?;
     if call.is_forwarded {
         return Box::pin(call.create_in_java(&name, config, initial_state)).await;
     }
+
     let connector = call.api.connect.create(&name, config, target).await?;
     Ok(call.configured(&name, call.api.info(&name, &connector), true))
 }
@@ -355,6 +364,7 @@ async fn task_status(call: Call) -> ApiResult<Json<Value>> {
         Err(Problem::Unknown(_)) => Value::Null,
         Err(problem) => return Err(problem.into()),
     };
+
     match status {
         Value::Null => Err(ErrorResponse(
             StatusCode::NOT_FOUND,
@@ -373,6 +383,7 @@ async fn restart(call: Call) -> ApiResult<Response> {
         only_failed,
     };
     let connector = call.api.connect.request(request).await?;
+
     match connector.filter(|_| includes_tasks || only_failed) {
         Some(connector) => Ok((
             StatusCode::ACCEPTED,

@@ -52,6 +52,7 @@ pub(super) async fn forward_request(
         .split('/')
         .map(web::percent_decode)
         .collect();
+
     let path: Vec<_> = path.iter().map(String::as_str).collect();
     let handled = async {
         match group_view.destination(reads, &path) {
@@ -62,6 +63,7 @@ pub(super) async fn forward_request(
                 .unwrap_or_else(IntoResponse::into_response),
         }
     };
+
     // Without its cluster, the worker knows no connectors, and would answer when the cluster is there.
     let needs_cluster = path.first() == Some(&"connectors");
     select! {
@@ -90,6 +92,7 @@ async fn relay(api: &Api, url: &str, request: Request) -> ApiResult<Response> {
         .collect();
     let path = format!("{}?{}", request.uri().path(), query.join("&"));
     let (parts, body) = request.into_parts();
+
     // `web` has read the whole body, within its limit.
     let body = to_bytes(body, usize::MAX)
         .await
@@ -117,12 +120,14 @@ async fn relay(api: &Api, url: &str, request: Request) -> ApiResult<Response> {
                 format!("IO Error trying to forward REST request: {}", error.trace()),
             )
         })?;
+
     let mut response = (
         sent.status,
         [(header::CONTENT_TYPE, "application/json")],
         sent.body,
     )
         .into_response();
+
     for name in [
         header::LOCATION,
         header::WWW_AUTHENTICATE,
@@ -178,6 +183,7 @@ fn verify(
             text.to_owned(),
         ));
     }
+
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     group_view
         .verify(header(SIGNATURE), header(ALGORITHM), bytes)

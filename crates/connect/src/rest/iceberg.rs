@@ -149,6 +149,7 @@ async fn names_below(call: &Call, namespace: &str) -> Result<Vec<String>, Catalo
         .iter()
         .filter_map(|table| table.name.strip_prefix(&prefix))
         .collect_set();
+
     if names.is_empty() && !prefix.is_empty() {
         return Err(not_found(
             "NoSuchNamespaceException",
@@ -173,6 +174,7 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
         lookup::connector(connect.catalogue(), config)
             .is_ok_and(|plugin| plugin.connector.class == ICEBERG_SINK)
     });
+
     let mut tables = Vec::new();
     let mut has_failed = false;
     for config in configs {
@@ -187,6 +189,7 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
             |error| tracing::warn!(%error, "cannot read a warehouse of Iceberg tables"),
         );
         has_failed |= served.is_err();
+
         for table in served.unwrap_or_default() {
             let rights: Vec<_> = table
                 .topics
@@ -198,6 +201,7 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
             }
         }
     }
+
     if tables.is_empty() && has_failed {
         let text = "A warehouse cannot be read; the status of its connector says why";
         return Err(ErrorResponse(

@@ -187,6 +187,7 @@ impl Call {
                 .await?,
         )?;
         let shown = secrets::hide(Some(&mask.passwords), &settings);
+
         for entry in items_mut(&mut result, "configs")
             .iter_mut()
             .filter_map(|entry| entry.get_mut("value"))
@@ -232,6 +233,7 @@ impl Call {
         let mut rest = route
             .iter()
             .fold(String::new(), |path, segment| path + "/" + segment);
+
         match route[..] {
             ["tasks", task, _] if task.parse::<u32>().is_err() => {
                 return Err(ErrorResponse(
@@ -249,11 +251,13 @@ impl Call {
             }
             _ => {}
         }
+
         if route == ["restart"] {
             let [tasks, failed] =
                 ["includeTasks", "onlyFailed"].map(|name| self.has_parameter(name, "true"));
             rest += &format!("?includeTasks={tasks}&onlyFailed={failed}");
         }
+
         let body = if self.method == Method::PATCH {
             self.body()?
         } else {
@@ -289,6 +293,7 @@ impl Call {
         else {
             return Ok(());
         };
+
         let connectors = java.connectors().await?;
         let statuses = java.statuses(&connectors).await?;
         let rights = |operation| {
@@ -299,6 +304,7 @@ impl Call {
         };
         let is_visible = self.caller.has(&rights(Operation::Describe)).await?;
         let shows_config = self.caller.has(&rights(Operation::DescribeConfigs)).await?;
+
         for (index, ((name, connector), status)) in connectors.iter().zip(statuses).enumerate() {
             if let Some(own) = listing.get_mut(name) {
                 if let Some(state) = own.pointer_mut("/status/connector") {
@@ -322,6 +328,7 @@ impl Call {
                 listing.insert(name.clone(), parts.into());
             }
         }
+
         listing.sort_keys();
         Ok(())
     }
@@ -378,6 +385,7 @@ impl Call {
         } else {
             mask.annotate(&mut status);
         }
+
         self.redacted(connector.kind(), &connector.config, status)
             .await
     }

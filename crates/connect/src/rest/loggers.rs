@@ -61,6 +61,7 @@ async fn set_level(call: Call) -> ApiResult<Response> {
             "Desired 'level' parameter was not specified in request.",
         ));
     };
+
     let level = LogLevel::parse(&level.to_ascii_uppercase()).ok_or_else(|| {
         ErrorResponse(
             StatusCode::NOT_FOUND,
@@ -68,6 +69,7 @@ async fn set_level(call: Call) -> ApiResult<Response> {
         )
     })?;
     let is_for_all = call.has_parameter("scope", "cluster");
+
     if is_for_all && let Some(group) = &call.api.connect.group {
         // Other workers may have loggers that this one has not.
         group
@@ -75,6 +77,7 @@ async fn set_level(call: Call) -> ApiResult<Response> {
             .await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
+
     telemetry::alter_log_levels(&[(call.name.clone(), Some(level))], false)
         .map_err(|_| unknown(&call.name))?;
     if is_for_all {

@@ -73,6 +73,7 @@ async fn remove(
                 .collect()
         })
         .await?;
+
     let removed = library(&api)?.remove(&name, &|version| {
         let reference = version.reference();
         let user = connectors

@@ -60,6 +60,7 @@ impl Call {
                 "Only the worker sets `{key}`; remove it, and use `PUT /connectors/NAME/owner`"
             )));
         }
+
         let caller = self.caller.owner().await?;
         let is_team = !self.is_administrator().await?;
         if !is_team && known.contains_key(TEAM_MARK) {
@@ -72,6 +73,7 @@ impl Call {
         } else {
             set_owner(&mut settings, caller.as_ref(), is_team);
         }
+
         if is_team {
             let nameless = || {
                 forbidden(format!(
@@ -82,6 +84,7 @@ impl Call {
             self.check_new_owner(&caller.ok_or_else(nameless)?, known.clone())
                 .await?;
         }
+
         if settings.contains_key(TEAM_MARK) {
             secrets::restore(&mut settings, &known);
         }
@@ -109,6 +112,7 @@ impl Call {
                 self.caller
             )));
         }
+
         let connect = &self.api.connect;
         let principal = caller.principal().to_owned();
         let count = connect.look(move |herder| {
@@ -143,6 +147,7 @@ impl Call {
             admit_to_java(&shared, &settings).await?;
             return Ok(true);
         }
+
         let admitted = isolated(Box::pin(async move {
             admit(&shared, &settings).await.map(drop)
         }))
@@ -177,6 +182,7 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
             "Connectors have owners only with `mainstem.http.authentication=cluster`",
         ));
     };
+
     let authorizer = &connect.shared.authorizer;
     let owner = authorizer
         .owners
@@ -186,6 +192,7 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
             LoginError::Forbidden(reason) => bad_request(reason),
             other => web::Denial::from(other).into(),
         })?;
+
     // Only a login shows that somebody is a super user of Apache Kafka.
     let is_caller = owner.principal() == caller.principal();
     let owner = if is_caller { caller } else { owner };
@@ -206,6 +213,7 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
     } else {
         connect.put(&name, settings).await?;
     }
+
     call.caller
         .audit_step(true, || format!("the new owner is {owner}"));
     Ok(Json(

@@ -69,6 +69,7 @@ async fn definition(call: Call) -> ApiResult<Json<Value>> {
                 .await?,
         ));
     }
+
     let definition = match catalogue.connector(name) {
         Ok(plugin) => {
             let common = connector::definition(plugin.kind(), &Defaults::default());
@@ -104,6 +105,7 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
         api, caller, name, ..
     } = &*call;
     let settings = settings(call.body()?)?;
+
     // `[hidden]` stands for the passwords of the connector with this name.
     let connector = settings.get("name").cloned();
     if connector.is_none() && !call.is_administrator().await? {
@@ -112,12 +114,14 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
         );
         return Err(ErrorResponse(StatusCode::FORBIDDEN, text));
     }
+
     let right = connector
         .as_ref()
         .map(|name| on_connector(Operation::AlterConfigs, name));
     caller
         .require(&[right.unwrap_or_else(|| Operation::Alter.on_cluster())])
         .await?;
+
     let catalogue = api.connect.catalogue();
     if let Some(class) = settings.get("connector.class") {
         let find = |name: &str| {
@@ -133,8 +137,10 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
             )));
         }
     }
+
     let connector = connector.unwrap_or_default();
     let needs_java = java::is_needed(catalogue, &settings);
+
     // Nothing is stored, so a built-in class can be tried while the Java worker is down.
     let chosen = call.choose_worker(&connector, &settings).await;
     if needs_java {
@@ -154,6 +160,7 @@ async fn preview(mut call: Call) -> ApiResult<Json<Value>> {
             "The Java worker has no preview; validate the configuration instead",
         ));
     }
+
     let count = call
         .parameters("count")
         .next()

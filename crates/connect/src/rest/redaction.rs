@@ -47,10 +47,12 @@ impl Call {
                 .collect();
             return Ok(!self.caller.has(&rights).await?.contains(&false));
         }
+
         // The topic of a bad record is not known here, and may have got no record yet.
         if self.is_administrator().await? {
             return Ok(true);
         }
+
         let Some((owner, caller)) = owner_of(config).zip(self.caller.owner().await?) else {
             return Ok(false);
         };

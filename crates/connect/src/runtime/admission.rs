@@ -38,11 +38,13 @@ pub(crate) fn admit<'a>(
             // A right that was just given must count. The next step reports an outage.
             let _ = Box::pin(shared.authorizer.owners.fresh_rules()).await;
         }
+
         let settings = shared.resolve_for(&guard, written).await?;
         require_own_topics(&guard, &settings)?;
         if !guard.has_owner() {
             return Ok(guard);
         }
+
         guard
             .around(|| require_all(shared, &guard, &settings))
             .map_err(|error| {
@@ -58,6 +60,7 @@ pub(crate) fn admit<'a>(
                     Error::new(text)
                 }
             })?;
+
         for topic in guard.output_topics() {
             guard
                 .require_topic(&shared.clients.admin(&settings).await?, &topic)
@@ -77,6 +80,7 @@ pub(crate) fn admit_to_java<'a>(
         if guard.has_owner() {
             shared.authorizer.refresh().await?;
         }
+
         require_own_topics(&guard, settings)?;
         guard.around(|| {
             guard.require(on_connector(Operation::AlterConfigs, name_of(settings)))?;
@@ -108,12 +112,14 @@ pub(crate) fn readmit_to_java<'a>(
         if !guard.has_owner() {
             return Ok(());
         }
+
         let topics = worker.topics(name).await?;
         if topics.is_none() && connector.config.contains_key(TEAM_MARK) {
             return Err(denial(
                 "the connector of a team needs `topic.tracking.enable=true` on the Java worker",
             ));
         }
+
         let operation = if connector.kind() == Kind::Sink {
             Operation::Read
         } else {
@@ -172,6 +178,7 @@ fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) ->
             .filter(|value| !value.is_empty())
     };
     let (name, (kind, _)) = (name_of(settings), shared.kind_and_version(settings));
+
     if settings.contains_key(TEAM_MARK) {
         let limit = shared.config.int("mainstem.teams.max.tasks");
         if let Some(tasks) = value("tasks.max")
@@ -183,6 +190,7 @@ fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) ->
             )));
         }
     }
+
     if kind == Kind::Sink {
         guard.require(Operation::Read.on_group(clients::group(name, settings).trim()))?;
         for topic in lookup::list(settings, "topics") {
@@ -191,9 +199,11 @@ fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) ->
     } else if let Some(topic) = value("offsets.storage.topic") {
         guard.require(Operation::Read.on_topic(topic))?;
     }
+
     for client in ClientType::ALL {
         resources::require_client_settings(&with_prefix(settings, client.override_prefix()))?;
     }
+
     // All plug-ins name key stores and trust stores as Kafka does, behind prefixes of their own.
     let stores = settings
         .keys()
@@ -214,6 +224,7 @@ fn require_registry(shared: &WorkerContext, converter: &Settings) -> Result<()> 
     let own = converter
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()));
+
     // Settings that cannot be read fail when the converter is created.
     let client = schema::registry::Config::read([(REGISTRY_URL, of_worker)].into_iter().chain(own))
         .ok()
@@ -225,6 +236,7 @@ fn require_registry(shared: &WorkerContext, converter: &Settings) -> Result<()> 
     other_urls
         .iter()
         .try_for_each(|url| resources::require_url(url))?;
+
     match converter.get(REGISTRY_URL) {
         Some(urls) if urls.trim() != of_worker => {
             urls.split(',').try_for_each(resources::require_url)

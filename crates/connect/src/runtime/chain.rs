@@ -149,6 +149,7 @@ impl PluginInstance<dyn Converter> {
         if !is_wanted {
             return Ok(payload::raw(bytes.clone()));
         }
+
         let id = raw
             .headers
             .iter()
@@ -210,6 +211,7 @@ impl Chain {
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
+
         let steps = list("transforms").into_iter().map(|alias| {
             let mut own = with_prefix(settings, &format!("transforms.{alias}."));
             let predicate = own.remove("predicate");
@@ -227,6 +229,7 @@ impl Chain {
                     negate.is_some_and(|negate| negate.trim().eq_ignore_ascii_case("true"));
                 Ok::<_, crate::Error>((named, !negate))
             });
+
             let named = PluginInstance {
                 class: transformation.class.clone(),
                 plugin: transformation.create(&own)?,
@@ -246,6 +249,7 @@ impl Chain {
                 hidden,
             })
         });
+
         let steps = steps.collect::<Result<Vec<_>>>()?;
         let looks_at = steps
             .iter()
@@ -264,11 +268,13 @@ impl Chain {
                 own.entry(connector::REGISTRY_ISSUERS.to_owned())
                     .or_insert_with(|| issuers.to_owned());
             }
+
             Ok::<_, crate::Error>(PluginInstance {
                 class: plugin.class.clone(),
                 plugin: plugin.create(&own)?,
             })
         };
+
         let (class, own) = self::converter(worker, settings, "header");
         let header = catalogue.header_converter(&class)?;
         let header = PluginInstance {
@@ -341,6 +347,7 @@ impl Chain {
                     continue;
                 }
             }
+
             self.warnings.extend(step.search(&record));
             let part = step.named_part(&record);
             self.lost.extend(step.hidden.lost(&record, part));
@@ -363,6 +370,7 @@ impl Chain {
                 value.map_err(self.header.failed(Stage::HeaderConverter))?,
             ))
         });
+
         let mut headers = headers.collect::<Result<_, Failure>>()?;
         let key = self
             .key
@@ -389,6 +397,7 @@ impl Chain {
                 value.unwrap_or_else(|_| text(&header.value)),
             )
         };
+
         let part = |converter: &PluginInstance<dyn Converter>, data: &Data| {
             converter.encode(topic, data).unwrap_or_else(|_| text(data))
         };
@@ -416,6 +425,7 @@ impl Chain {
                     .value,
             )?
         };
+
         let key_id = id(KEY_SCHEMA_ID_HEADER);
         let value_id = id(VALUE_SCHEMA_ID_HEADER);
         if let Some(bytes) = payload::raw_bytes(&record.key).filter(|_| key) {
@@ -424,12 +434,14 @@ impl Chain {
                 .decode(&topic, bytes.as_ref(), key_id.as_ref(), false);
             record.key = key.map_err(self.key.failed(Stage::KeyConverter))?;
         }
+
         if let Some(bytes) = payload::raw_bytes(&record.value).filter(|_| value) {
             let value = self
                 .value
                 .decode(&topic, bytes.as_ref(), value_id.as_ref(), false);
             record.value = value.map_err(self.value.failed(Stage::ValueConverter))?;
         }
+
         for header in record.headers.iter_mut().filter(|_| headers) {
             if let Some(bytes) = payload::raw_bytes(&header.value) {
                 let value = self
@@ -541,6 +553,7 @@ mod tests {
             (&*record.topic, encoded.key, encoded.value),
             ("u", broken().key, broken().value)
         );
+
         let stage = |reader| {
             chain
                 .decode(&broken(), reader)
@@ -578,6 +591,7 @@ mod tests {
                 ("value.converter", "JsonConverter"),
                 ("value.converter.schemas.enable", "false"),
             ]);
+
             let record = chain
                 .decode(&json(r#"{"id":1,"email":"a@b"}"#), Parts::VALUE)
                 .unwrap();
@@ -585,6 +599,7 @@ mod tests {
             let found = chain.take_warnings();
             assert_eq!(found.len(), 1, "{class}: {found:?}");
             assert_eq!(found[0].key, setting);
+
             let text = format!("the first record has no field {missing}; did you mean email?");
             assert_eq!(found[0].message, text);
             assert_eq!(chain.missing_fields(), found);
@@ -604,6 +619,7 @@ mod tests {
             chain.decode(&broken(), Parts::NONE).unwrap_err().stage,
             Stage::KeyConverter
         );
+
         // A source can return records as they are.
         let copied = |key: &'static [u8]| Record {
             key: payload::raw(Some(Bytes::from_static(key))),
@@ -613,6 +629,7 @@ mod tests {
             chain.open(&mut copied(b"{ key")).unwrap_err().stage,
             Stage::KeyConverter
         );
+
         let mut record = copied(br#"{"schema":null,"payload":1}"#);
         chain.open(&mut record).unwrap();
         assert_eq!(record.key, Data::schemaless(schema::data::Value::Int64(1)));

@@ -78,6 +78,7 @@ impl Clients {
                 .chain(self.own(client, connector))
                 .collect_map()
         };
+
         let mut settings = ClientSettings::default();
         [settings.producer, settings.consumer, settings.admin] = ClientType::ALL.map(of);
         settings
@@ -232,6 +233,7 @@ impl Clients {
         };
         warn(properties.apply_to_consumer(&mut config, &mut own))?;
         own.auto_commit_interval = None;
+
         let cluster = self
             .connect(config, is_own.then_some("connector-consumer"))
             .await?;

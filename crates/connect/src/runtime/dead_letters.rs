@@ -115,6 +115,7 @@ impl DeadLetters {
         if topic.is_empty() {
             return Ok(None);
         }
+
         let key = "errors.deadletterqueue.topic.replication.factor";
         let replicas = i16::try_from(config.int(key)).unwrap_or(-1);
         create(
@@ -124,6 +125,7 @@ impl DeadLetters {
             settings.contains_key(key),
         )
         .await?;
+
         let has_context = config.boolean("errors.deadletterqueue.context.headers.enable");
         Ok(Some(Self {
             topic,
@@ -176,6 +178,7 @@ impl DeadLetters {
                 },
             from,
         } = record;
+
         let own = headers
             .iter()
             .map(|(key, value)| (Bytes::copy_from_slice(key.as_utf8()), value.clone()));
@@ -197,6 +200,7 @@ impl DeadLetters {
                 from.1.as_ref().map(json),
             ));
         }
+
         DeadLetter {
             timestamp: *timestamp,
             key: key.clone(),
@@ -214,6 +218,7 @@ impl DeadLetters {
             for letter in &left {
                 sent.push(self.produce(letter).await);
             }
+
             let mut too_large = Vec::new();
             for (mut letter, sent) in left.into_iter().zip(sent) {
                 let outcome = match sent {
@@ -256,6 +261,7 @@ impl DeadLetters {
                 value: value.as_deref(),
             })
             .collect();
+
         let record = Record {
             topic: &self.topic,
             partition: None,
@@ -342,6 +348,7 @@ mod tests {
             headers: vec![header("own"), header("__connect.errors.topic")],
         };
         let mut shapes = Vec::new();
+
         while letter.shorten() {
             let headers = letter
                 .headers
@@ -350,10 +357,12 @@ mod tests {
                 .count();
             shapes.push((letter.value.is_some(), letter.key.is_some(), headers));
         }
+
         assert_eq!(
             shapes,
             [(false, true, 2), (false, false, 2), (false, false, 1)]
         );
+
         let said = letter
             .headers
             .iter()

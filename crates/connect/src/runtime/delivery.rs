@@ -78,6 +78,7 @@ impl<D> Deliveries<D> {
                 }
             };
         }
+
         self.pending += 1;
         self.parts[self.last]
             .entries
@@ -108,6 +109,7 @@ impl<D> Deliveries<D> {
                 }
             }
         }
+
         self.forget_finished();
         Ok(())
     }
@@ -122,6 +124,7 @@ impl<D> Deliveries<D> {
             self.places.remove(&partition);
             self.safe.extend(safe.map(|safe| (partition, safe)));
         }
+
         if self.parts.len() < count {
             self.places.extend(
                 self.parts

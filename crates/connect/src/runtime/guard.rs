@@ -291,6 +291,7 @@ impl Ownership {
         let Self {
             authorizer, owner, ..
         } = self;
+
         if self.is_administrator()
             || authorizer
                 .teams
@@ -300,6 +301,7 @@ impl Ownership {
         {
             return Ok(());
         }
+
         Err(denial(&format!(
             "the connectors of {owner} may not use `{name}`; ask the operator to add it to the worker's `mainstem.team.NAME.{list}`"
         )))
@@ -351,12 +353,14 @@ impl WritableTopics {
         {
             return Ok(());
         }
+
         if !self.known.contains(topic) {
             guard
                 .require(Operation::Write.on_topic(&**topic))
                 .map_err(of_record)?;
             self.known.insert(topic.clone());
         }
+
         self.last = Some(topic.clone());
         Ok(())
     }

@@ -104,6 +104,7 @@ impl Health {
         if self.is_kafka_silent {
             return Some("the Kafka cluster, which does not respond".to_owned());
         }
+
         if let Some((_, error)) = self
             .failures
             .iter()
@@ -112,6 +113,7 @@ impl Health {
         {
             return Some(format!("another attempt: {error}"));
         }
+
         // A task that was paused has not listened.
         let is_silent = now
             .saturating_duration_since(last_step)
@@ -154,6 +156,7 @@ impl Health {
             "last_contact_age_ms",
             contact.map(|at| millis(now.saturating_duration_since(at))),
         )];
+
         if self.is_healthy(now) == Some(true) && self.failures.iter().all(Option::is_none) {
             numbers.extend([
                 (
@@ -164,6 +167,7 @@ impl Health {
                 ("lag_ms", self.progress.lag_time.map(millis)),
             ]);
         }
+
         numbers
             .into_iter()
             .filter_map(|(name, number)| Some((name, number?)))

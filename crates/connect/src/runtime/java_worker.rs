@@ -99,11 +99,13 @@ impl JavaWorker {
         })?;
         let mut tls = config.with_prefix("mainstem.java.worker.");
         tls.retain(|key, _| key.starts_with("ssl."));
+
         let (tls, notices) = client::Tls::from_settings(tls)
             .map_err(|error| Error::new(format!("mainstem.java.worker.ssl is wrong: {error}")))?;
         for notice in notices {
             tracing::warn!("for the Java worker: {notice}");
         }
+
         let mut client = web::Client::new().with_pool();
         (client.timeout, client.tls) = (Some(REQUEST_TIMEOUT), tls);
         Ok(Some(Arc::new(Self {
@@ -124,6 +126,7 @@ impl JavaWorker {
         if !body.is_null() {
             request = request.json(body.to_string());
         }
+
         Box::pin(async move {
             let sent = request
                 .header("Accept", "application/json")
@@ -181,6 +184,7 @@ impl JavaWorker {
             if status.is_server_error() {
                 return Err(self.unexpected(status, &health));
             }
+
             let Value::Object(all) = self.get("/connectors?expand=info").await? else {
                 return Err(self.outage("does not respond as Kafka Connect does"));
             };
@@ -229,6 +233,7 @@ impl JavaWorker {
                     .map(str::to_owned)
                     .collect()
             };
+
             for name in self
                 .passwords_of(class)
                 .await?
@@ -249,6 +254,7 @@ impl JavaWorker {
         if known.is_some() {
             return Ok(known);
         }
+
         let (status, all) = self
             .look_up(&format!(
                 "/connector-plugins/{}/config",
@@ -261,6 +267,7 @@ impl JavaWorker {
         if status.is_server_error() {
             return Err(self.unexpected(status, &all));
         }
+
         let passwords = items(&all).iter().filter(|key| key["type"] == "PASSWORD");
         let passwords: Vec<_> = passwords
             .filter_map(|key| key["name"].as_str())
@@ -315,6 +322,7 @@ impl JavaWorker {
             "Whether the Java worker responds.",
             is_up,
         );
+
         let help =
             "Failed tasks of a connector on the Java worker. A failed connector counts as one.";
         let mut family = page.family(

@@ -57,6 +57,7 @@ impl<'a> Losses<'a> {
         };
         let failure = self.failure(&loss.message);
         let losses = [loss];
+
         for _ in 0..MAX_ATTEMPTS {
             let Err(error) = self.write(&losses).await else {
                 return failure;
@@ -166,6 +167,7 @@ impl<'a> Losses<'a> {
                 is_accepted,
             });
         }
+
         losses.cold_sort_by(|a, b| a.id.cmp(&b.id));
         Ok(losses)
     }

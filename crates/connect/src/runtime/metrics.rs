@@ -425,6 +425,7 @@ impl Metrics {
         let mut tasks: Vec<_> = self.tasks().iter_mut().map(tracked).collect();
         let mut page = Encoder::default();
         let membership = self.membership().clone();
+
         // A task that has moved is in the metrics of its new worker.
         tasks.retain(|(id, ..)| {
             let task = herder
@@ -440,6 +441,7 @@ impl Metrics {
         );
         starts(&mut page, "connector", &self.connector_starts);
         starts(&mut page, "task", &self.task_starts);
+
         for Metric(group, kind, name, type_, help, value) in METRICS {
             let mut family = page.family(&format!("kafka_connect_{group}_{name}"), *type_, help);
             for (id, metrics, change) in &tasks {
@@ -455,6 +457,7 @@ impl Metrics {
                 }
             }
         }
+
         health(&mut page, herder, &tasks, now);
         telemetry::collect_process(&mut page);
         with_strimzi_names(page.into_text())
@@ -473,6 +476,7 @@ fn with_strimzi_names(page: String) -> String {
         let Some((comment, rest)) = line.split_at_checked(start) else {
             continue;
         };
+
         let (name, rest) = rest.split_at(rest.find([' ', '{']).unwrap_or(0));
         if let Some((group, metric)) = name
             .strip_prefix("kafka_connect_")
@@ -507,6 +511,7 @@ fn health(
         else {
             continue;
         };
+
         let health = metrics.health();
         let has_failed = task.status.state == State::Failed;
         let is_healthy = if has_failed {
@@ -524,6 +529,7 @@ fn health(
             families.entry(name).or_default().push((id, number));
         }
     }
+
     for (name, samples) in families {
         let help = match name {
             "healthy" => "1 if the task gets its work done.",
@@ -634,17 +640,20 @@ mod tests {
             ..Times::default()
         };
         task.metrics.read.add(40);
+
         let change = task.change(at(20));
         assert_eq!(change.rate(change.totals.read), Number::Float(2.0));
         assert_eq!(
             change.share_of_time(change.totals.running),
             Number::Float(1.0)
         );
+
         let times = task.metrics.times().at(at(30));
         *task.metrics.times() = Times {
             present: Some((true, at(30))),
             ..times
         };
+
         let change = task.change(at(40));
         assert_eq!(
             change.share_of_time(change.totals.running),

@@ -17,6 +17,7 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
             .iter()
             .any(|allowed| allowed == "*" || allowed == location)
     };
+
     // A sign in front turns a setting into a comment.
     let mut active = settings
         .iter()

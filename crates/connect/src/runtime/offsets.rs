@@ -130,6 +130,7 @@ impl Contents {
                 .filter(|copy| decode(copy).is_ok())
                 .unwrap_or_default();
         }
+
         let found = checksum(&bytes);
         if found != self.checksum && !bytes.is_empty() {
             let mut stored = decode(&bytes).map_err(|error| {
@@ -152,18 +153,21 @@ impl Contents {
         let _lock = fs::File::create(path.with_added_extension("lock"))
             .and_then(|file| file.lock().map(|()| file));
         self.refresh(path)?;
+
         let bytes = java_map::write(
             self.positions
                 .iter()
                 .map(|(key, value)| (key.as_bytes(), value.as_bytes())),
         );
         replace(path, &bytes, 0o666)?;
+
         // Only running workers read the copy, so it need not survive a crash.
         // It is created anew, because it may belong to another user.
         let _ = fs::remove_file(copy_of(path));
         if let Err(error) = fs::write(copy_of(path), &bytes) {
             tracing::warn!(file = %path.display(), %error, "cannot write a copy of the source offsets");
         }
+
         self.checksum = checksum(&bytes);
         self.unsaved.clear();
         Ok(())
@@ -192,6 +196,7 @@ impl FileOffsets {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(failed(&error)),
         };
+
         if bytes.is_empty() {
             // Removing the file before a start resets all sources.
             match fs::remove_file(copy_of(&path)) {
@@ -199,6 +204,7 @@ impl FileOffsets {
                 _ => {}
             }
         }
+
         let positions = decode(&bytes).map_err(|error| failed(&error))?;
         let count = positions.len().into();
         let contents = Contents {
@@ -263,6 +269,7 @@ impl OffsetStore for FileOffsets {
                     tracing::warn!(connector, %error, "cannot read the file of source offsets again, so those in memory count");
                 }
             }
+
             let contents = self.contents.lock().await;
             let own = contents
                 .positions
@@ -295,10 +302,12 @@ impl OffsetStore for FileOffsets {
                     None => drop(positions.remove(&key)),
                 }
             }
+
             let Some(path) = self.path.clone() else {
                 return Ok(());
             };
             self.count.store(positions.len(), Ordering::Relaxed);
+
             let shown = path.display().to_string();
             let written = spawn_blocking(move || contents.save(&path)).await;
             let failed = |error: &dyn fmt::Display| {
@@ -361,6 +370,7 @@ mod tests {
             .await
             .unwrap();
         offsets.write("a", vec![(part("y"), None)]).await.unwrap();
+
         let offsets = open();
         assert_eq!(
             offsets.read("a").await.unwrap().parse().unwrap(),
@@ -391,6 +401,7 @@ mod tests {
             )
             .await
             .unwrap();
+
         let second = open();
         first
             .write("a", vec![(part("x"), Some(position(2))), (part("y"), None)])
@@ -452,6 +463,7 @@ mod tests {
             .write("a", vec![(part("x"), Some(position(1)))])
             .await
             .unwrap();
+
         let whole = fs::read(&path).unwrap();
         fs::write(&path, "no map").unwrap();
         assert!(
@@ -478,11 +490,13 @@ mod tests {
             &path,
         )
         .unwrap();
+
         let offsets = FileOffsets::open(Some(path.clone())).unwrap();
         assert_eq!(
             offsets.read("s1").await.unwrap().parse().unwrap(),
             [(part("/data/in.txt"), position(13))].into()
         );
+
         let whole = fs::read(&path).unwrap();
         for length in 1..whole.len() {
             fs::write(&path, &whole[..length]).unwrap();
@@ -494,6 +508,7 @@ mod tests {
                 "{error}"
             );
         }
+
         fs::write(&path, "no map").unwrap();
         let error = FileOffsets::open(Some(path)).unwrap_err().to_string();
         assert!(
@@ -518,6 +533,7 @@ mod tests {
             )
             .await
             .unwrap();
+
         let second = open();
         first
             .write("a", vec![(part("x"), Some(position(2))), (part("y"), None)])
@@ -530,6 +546,7 @@ mod tests {
             .unwrap_err();
         fs::remove_file(&path).unwrap();
         second.write("b", Vec::new()).await.unwrap();
+
         for worker in [first, second, open()] {
             assert_eq!(
                 worker.read("a").await.unwrap().parse().unwrap(),
@@ -540,6 +557,7 @@ mod tests {
                 [(part("x"), position(3))].into()
             );
         }
+
         fs::remove_file(&path).unwrap();
         assert_eq!(
             open().read("a").await.unwrap().parse().unwrap(),

@@ -86,6 +86,7 @@ pub(crate) async fn preview(
         }
         Ok(records.len() >= count)
     };
+
     let errors = if count > 0 {
         read(shared, settings, &mut chain, PREVIEW_TIMEOUT, &mut take).await?
     } else {
@@ -101,12 +102,14 @@ pub(crate) async fn preview(
         .iter()
         .map(|error| format!("{fate}: {}", one_line(error)))
         .collect();
+
     if records.is_empty()
         && !tolerates_errors(settings)
         && let Some(first) = errors.into_iter().next()
     {
         return Err(first);
     }
+
     let missing = chain.missing_fields().into_iter();
     warnings.extend(missing.map(|Finding { key, message }| format!("{key}: {message}")));
     Ok(PreviewResult { records, warnings })
@@ -124,6 +127,7 @@ pub(crate) async fn findings(
     if !is_sink && chain.has_searched() {
         return Ok(Vec::new());
     }
+
     let connector = shared.connector(settings)?;
     let mut looked = 0;
     let mut has_good = !is_sink;
@@ -148,6 +152,7 @@ pub(crate) async fn findings(
             Ok((*has_good || *looked == MAX_CHECKED_RECORDS) && chain.has_searched())
         }
     };
+
     let errors = read(shared, settings, &mut chain, VALIDATION_TIMEOUT, &mut take)
         .await
         .unwrap_or_else(|error| {
@@ -157,6 +162,7 @@ pub(crate) async fn findings(
             );
             Vec::new()
         });
+
     let mut findings = chain.missing_fields();
     // One good record shows that the settings are right. The connector may have passed the bad ones long ago.
     if !has_good {
@@ -211,6 +217,7 @@ async fn read(
     let deadline = Instant::now() + max_wait;
     let own = connector.tasks(1).await?.into_iter().next();
     let own = own.ok_or_else(|| Error::new("the connector has found no work"))?;
+
     match shared.task(settings, &own)? {
         Task::Source(mut task) => {
             task.will_be_shown();
@@ -225,6 +232,7 @@ async fn read(
                     let _ = chain.transform(example);
                 }
             }
+
             let mut has_some = false;
             // A source that never waits does not notice the end of a timeout.
             while Instant::now() < deadline
@@ -242,10 +250,12 @@ async fn read(
                         continue;
                     }
                 };
+
                 // A source that has nothing more now is at its end, as far as a preview can tell.
                 if records.is_empty() && has_some {
                     break;
                 }
+
                 has_some |= !records.is_empty();
                 for SourceRecord {
                     mut record,
@@ -261,6 +271,7 @@ async fn read(
                         return Ok(bad.errors);
                     }
                 }
+
                 if task.is_at_end() {
                     break;
                 }

@@ -160,6 +160,7 @@ impl Sink {
             "" => consumer.subscribe(config.list("topics").to_vec())?,
             pattern => consumer.subscribe_pattern(pattern)?,
         }
+
         self.context.metrics.waits(Some(JOINS.to_owned()));
         let mut commit_at = Instant::now() + self.context.flush_interval;
         let mut attempts = 0;
@@ -170,8 +171,10 @@ impl Sink {
             if command == Command::Stop {
                 break;
             }
+
             let pause = not_before.saturating_duration_since(Instant::now());
             let is_paused = command == Command::Pause || !pause.is_zero();
+
             // A paused consumer returns nothing, but stays in its group.
             let is_full = self.context.budget.is_full();
             if is_paused || is_full {
@@ -179,6 +182,7 @@ impl Sink {
             } else {
                 consumer.resume(&consumer.paused())?;
             }
+
             let max_wait = match command {
                 Command::Run if is_paused => pause.min(POLL_TIMEOUT),
                 Command::Run if self.has_records() => Duration::ZERO,
@@ -190,6 +194,7 @@ impl Sink {
                 max_wait.min(at.saturating_duration_since(Instant::now()))
             });
             let mut commands = self.context.commands.clone();
+
             // A fetched batch can be many times larger than a task's. A poll for each call would fill the worker's memory.
             let has_backlog = !is_paused && self.has_full_batches(2);
             let event = if has_backlog && last_poll.elapsed() < POLL_TIMEOUT {
@@ -204,6 +209,7 @@ impl Sink {
                     () = sleep(max_wait) => None,
                 }
             };
+
             let is_more = event.is_some();
             self.handle(consumer, event).await?;
             let is_due = self
@@ -226,9 +232,11 @@ impl Sink {
                             );
                     }
                 }
+
                 let deferred = self.deferred.take();
                 self.handle(consumer, deferred).await?;
             }
+
             if Instant::now() >= commit_at {
                 commit_at = Instant::now() + self.context.flush_interval;
                 self.commit(consumer).await?;
@@ -249,6 +257,7 @@ impl Sink {
         {
             add(&self.context, &mut self.read, batch)?;
         }
+
         while let Some(topic) = self.logs.recreated() {
             Box::pin(self.follow_new_topic(consumer, &topic)).await?;
         }
@@ -256,6 +265,7 @@ impl Sink {
             Ok(event) => event,
             Err(error) => return Box::pin(self.recover(consumer, error)).await,
         };
+
         match event {
             Some(Event::Assigned(partitions)) => {
                 self.context.metrics.waits(None);
@@ -309,10 +319,12 @@ impl Sink {
             self.note_taken(consumer);
             return Ok(Next::Continue);
         }
+
         let started = Instant::now();
         self.last_put = started;
         self.task
             .identify_records(&mut self.raw.iter().map(|raw| Fingerprint::of(&raw.record)));
+
         let Self {
             context,
             task,
@@ -321,6 +333,7 @@ impl Sink {
             deferred,
             ..
         } = self;
+
         let stall = context.stall;
         let wanted = (self.looks_at, ahead);
         let outcome = select! {
@@ -329,6 +342,7 @@ impl Sink {
             never = read_ahead((context, consumer), read, wanted, deferred) => match never {},
         };
         context.note_call(Call::Records, task.progress(), outcome.as_ref().err());
+
         let reply = match outcome {
             Ok(reply) => reply,
             Err(error) if error.is_retriable() => return Ok(Next::Retry(error)),
@@ -340,11 +354,13 @@ impl Sink {
         if !consumer.assignment().is_empty() {
             self.context.metrics.waits(None);
         }
+
         if !self.batch.is_empty() {
             self.context
                 .metrics
                 .put(self.batch.len(), started.elapsed());
         }
+
         self.uncommitted += self.batch.len() as u64;
         self.context.metrics.active.set(self.uncommitted);
         let first = reply.rejected.iter().map(|(place, _)| *place).min();
@@ -360,6 +376,7 @@ impl Sink {
                 return Err(error);
             }
         }
+
         self.send_dead_letters().await?;
         // After an error, the consumer may be beyond records that nobody has.
         if matches!(self.deferred, Some(Err(_))) {
@@ -367,6 +384,7 @@ impl Sink {
         } else {
             self.note_taken(consumer);
         }
+
         self.batch.clear();
         self.raw.clear();
         for (at, offset) in reply.rewind {
@@ -385,6 +403,7 @@ impl Sink {
             .partition_point(|entry| bytes_up_to(&self.read, entry) < MAX_BATCH_BYTES);
         let count = fitting.min(self.max_batch_records);
         let raw: Vec<_> = self.read.drain(..count).collect();
+
         // Each batch names its topics again, because a user may have reset the list.
         let mut topics = BTreeSet::new();
         for mut read in raw {
@@ -398,6 +417,7 @@ impl Sink {
                         .await
                 }
             };
+
             match decoded.and_then(|record| self.context.transform(record)) {
                 Ok(Some(record)) => {
                     if !topics.contains(&raw.at.topic) {
@@ -452,6 +472,7 @@ impl Sink {
                 held.entry(&record.at).or_insert(record.offset);
             }
         }
+
         let mut total = 0;
         let mut known = 0;
         for (at, Position { offset, .. }) in consumer.positions() {
@@ -461,6 +482,7 @@ impl Sink {
             }
             self.taken.insert(at, next);
         }
+
         self.context.metrics.health().consumer_lag = u64::try_from(total)
             .ok()
             .filter(|_| known >= self.partitions.len().max(1));
@@ -493,6 +515,7 @@ impl Sink {
         let flushed = Context::within(self.context.stall, "`flush`", self.task.flush()).await;
         self.context
             .note_call(Call::Flush, self.task.progress(), flushed.as_ref().err());
+
         let durable = match flushed {
             Ok(Durable::Everything) => self.taken.clone(),
             Ok(Durable::Before(offsets)) => offsets,
@@ -504,6 +527,7 @@ impl Sink {
             }
             Err(error) => return Err(error),
         };
+
         if let Some(dead_letters) = &self.dead_letters {
             dead_letters.check()?;
         }
@@ -515,6 +539,7 @@ impl Sink {
                 && self.committed.get(*at) != Some(*offset)
                 && !self.logs.is_recreated(&at.topic)
         };
+
         let new: Offsets = durable
             .iter()
             .filter(is_new)
@@ -523,6 +548,7 @@ impl Sink {
         if new.is_empty() {
             return Ok(());
         }
+
         let commit = |(at, &offset): (&TopicPartition, &i64)| {
             let position = consumer
                 .position(at)
@@ -537,6 +563,7 @@ impl Sink {
                 .map(|bookmark| (logs::BOOKMARK, bookmark.into()));
             (at.clone(), self.logs.commit(at, position, bookmark))
         };
+
         let commit = new.iter().map(commit).collect_map();
         let committed = consumer.commit_offsets(&commit).await;
         self.context
@@ -568,6 +595,7 @@ impl Sink {
             let identity = self.logs.identify(&of_topic[0].topic).await?;
             self.task.identify_topic(&of_topic[0].topic, &identity);
         }
+
         Box::pin(self.compare_stored_topics()).await?;
         for (at, commit) in consumer.committed(partitions.to_vec()).await? {
             if let Some(position) = self.logs.position(&at, &commit)? {
@@ -577,6 +605,7 @@ impl Sink {
                 consumer.seek_to(&[at], Start::Earliest).await?;
             }
         }
+
         self.partitions.extend(partitions.iter().cloned());
         let begin = Context::within(
             self.context.stall,
@@ -585,6 +614,7 @@ impl Sink {
         )
         .await?;
         Box::pin(self.check_skips(consumer, &begin)).await?;
+
         for (at, offset) in begin.iter().filter(|(at, _)| partitions.contains(at)) {
             // The commit also has the leader epoch, by which the consumer checks it.
             if self.committed.get(at) != Some(offset) {
@@ -624,6 +654,7 @@ fn add(
         |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
     let memory = Arc::new(context.budget.take(records.iter().map(size).sum()));
     context.metrics.read.add(records.len() as u64);
+
     let mut total_bytes = read.back().map_or(0, |last| last.total_bytes);
     read.extend(records.into_iter().map(|record| {
         total_bytes += size(&record);
@@ -671,6 +702,7 @@ async fn read_ahead(
                 return pending().await;
             }
         }
+
         if bytes_up_to(read, &read[place]) >= MAX_BATCH_BYTES {
             break;
         }

@@ -80,10 +80,12 @@ impl Source {
             offsets.read(&context.id.connector).await?,
         )
         .await?;
+
         let commit_at = Instant::now() + context.flush_interval;
         if let Some(codecs) = task.topic_codecs() {
             producer.use_topic_codecs(codecs);
         }
+
         let mut sender = Sender {
             context,
             producer,
@@ -98,6 +100,7 @@ impl Source {
             written: task.wants_written_records().then(Vec::new),
             commit_at,
         };
+
         let outcome = sender.work(&mut *task).await;
         // What was delivered does not come again after a failure.
         let finished = sender.finish(&mut *task).await;
@@ -145,10 +148,12 @@ impl Sender {
             } else {
                 SourceOffsets::new()
             };
+
             // A task whose polls never wait gives `meanwhile` no turn.
             if self.commit_at <= Instant::now() {
                 self.commit().await?;
             }
+
             self.confirm(task).await?;
             match polled {
                 Ok(Some(records)) => {
@@ -197,6 +202,7 @@ impl Sender {
         let Some(room) = self.meanwhile(budget.room()).await? else {
             return Ok(None);
         };
+
         let started = Instant::now();
         // A pause does not end the call, because its records would be lost.
         let polled = self.meanwhile(task.poll(room)).await?;
@@ -291,6 +297,7 @@ impl Sender {
             size += OVERHEAD + own;
             prepared.push((done, partition, offset));
         }
+
         let memory = Arc::new(self.context.budget.take(size as u64));
         let mut passed = Vec::new();
         for (done, partition, offset) in prepared {
@@ -306,11 +313,13 @@ impl Sender {
                     None
                 }
             };
+
             match delivery {
                 Some(_) => self.deliveries.push(&partition, offset, delivery),
                 None => passed.push((partition, offset)),
             }
         }
+
         if !positions.is_empty() {
             let delay = position_commit_delay(
                 self.deliveries.finished(),
@@ -318,6 +327,7 @@ impl Sender {
             );
             self.commit_at = self.commit_at.min(Instant::now() + delay);
         }
+
         passed.extend(
             positions
                 .into_iter()
@@ -341,6 +351,7 @@ impl Sender {
         let sent = self.producer.send(record.for_producer(&headers)).await;
         let has_letters = self.dead_letters.is_some();
         let unsent = has_letters.then(|| record.retain((partition, offset)));
+
         match sent {
             Ok(delivery) => {
                 self.context.sent(offset.is_some());
@@ -384,6 +395,7 @@ impl Sender {
             written,
             ..
         } = self;
+
         let dead_letters = dead_letters.as_ref().filter(|_| context.policy.skips);
         let advanced =
             deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
@@ -425,6 +437,7 @@ impl Sender {
         if self.unsaved.is_empty() {
             return Ok(());
         }
+
         let started = Instant::now();
         let written = self
             .offsets
@@ -433,6 +446,7 @@ impl Sender {
         self.context
             .metrics
             .committed(written.is_ok(), started.elapsed());
+
         match written {
             Ok(()) => self.saved.extend(self.unsaved.drain()),
             Err(error) if error.is_retriable() => {
@@ -504,10 +518,12 @@ pub(crate) fn not_sent(error: &client::Error) -> Failure {
         error if is_too_large(error) => "; raise `max.message.bytes` of the topic",
         _ => "",
     };
+
     let mut said = Error::new(format!("{error}{advice}"));
     if std::error::Error::source(error).is_some() {
         said = said.because(error.clone());
     }
+
     Failure {
         stage: Stage::KafkaProduce,
         class: "the producer".to_owned(),

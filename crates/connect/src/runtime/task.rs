@@ -85,6 +85,7 @@ impl Context {
     pub(crate) fn command(&mut self) -> Command {
         self.metrics.progressed();
         let command = *self.commands.borrow_and_update();
+
         // A worker that is gone wants everything to stop.
         let command = if self.commands.has_changed().is_err() || self.guard.is_revoked() {
             Command::Stop
@@ -94,6 +95,7 @@ impl Context {
         self.metrics
             .health()
             .step(Instant::now().into_std(), command == Command::Pause);
+
         if command != Command::Stop && self.reported.replace(command) != Some(command) {
             let id = self.id.clone();
             let run = self.run;
@@ -245,6 +247,7 @@ impl Context {
             let error = (!self.hides_records).then(|| self.secrets.hide(&failure.error.trace()));
             tracing::warn!(task = %self.id, stage = failure.stage.name(), class = failure.class, place, error, "cannot process a record");
         }
+
         if !self.policy.skips || failure.error.is_unrelated_to_record() {
             let would_repeat = self.has_offsets == Some(false) && !failure.error.is_retriable();
             let error = failure.into_error(place);
@@ -254,6 +257,7 @@ impl Context {
                 error
             });
         }
+
         self.metrics.errors.skipped.increment();
         Ok(())
     }

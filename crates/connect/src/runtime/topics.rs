@@ -35,12 +35,14 @@ impl TopicRules {
             .map(str::trim)
             .filter(|name| !name.is_empty() && *name != "default");
         let mut rules = Vec::new();
+
         for group in groups.chain(["default"]) {
             let own =
                 crate::config_def::with_prefix(connector, &format!("topic.creation.{group}."));
             if own.is_empty() && group == "default" {
                 continue;
             }
+
             let definition = connector::topic_creation(group);
             let config = definition.parse(&own)?;
             let patterns = |key: &str| {
@@ -50,6 +52,7 @@ impl TopicRules {
                     .map(|pattern| TopicPattern::new(pattern))
                     .collect::<Result<Vec<_>, _>>()
             };
+
             let positive = |key: &str| Some(config.int(key)).filter(|number| *number > 0);
             let is_config = |key: &&String| definition.get(key).is_none();
             rules.push(Rule {
@@ -134,10 +137,12 @@ impl Topics {
         {
             return Ok(false);
         }
+
         self.last = Some(topic.clone());
         if self.known.contains(topic) {
             return Ok(false);
         }
+
         self.guard
             .require(web::Operation::Write.on_topic(&**topic))?;
         if let Some(admin) = &self.admin {
@@ -149,6 +154,7 @@ impl Topics {
                 create(admin, topic, rule).await?;
             }
         }
+
         self.known.insert(topic.clone());
         Ok(true)
     }
@@ -214,6 +220,7 @@ mod tests {
             ("topic.creation.default.partitions", "1"),
             ("topic.creation.default.replication.factor", "-1"),
         ];
+
         let settings = settings
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into();
@@ -232,6 +239,7 @@ mod tests {
             );
             assert_eq!(rule.replication_factor, None);
         }
+
         assert!(
             TopicRules::new(&Settings::new())
                 .unwrap()

@@ -91,6 +91,7 @@ impl Worker {
         if let Some(before) = self.connectors.insert(name.to_owned(), commands) {
             before.send_replace(Command::Stop);
         }
+
         let shared = self.shared.clone();
         let reports = self.reports.clone();
         let startup = Startup::new(&shared.metrics.connector_starts);
@@ -115,6 +116,7 @@ impl Worker {
         }
         let Some(written) = deleted else { return };
         self.shared.metrics.forget(name);
+
         let shared = self.shared.clone();
         let ends = self.ends(name);
         let name = name.to_owned();
@@ -127,6 +129,7 @@ impl Worker {
                 let resolved = shared.resolve(&written).await?;
                 Ok::<_, Error>(shared.connector(&resolved)?.removed().await)
             };
+
             match stays.await {
                 Ok(stays) => stays
                     .iter()
@@ -166,6 +169,7 @@ impl Worker {
         let shared = self.shared.clone();
         let reports = self.reports.clone();
         self.tasks.insert(id.clone(), TaskHandle { commands, end });
+
         let sources = self.sources.clone();
         let startup = Startup::new(&shared.metrics.task_starts);
         let task = Arc::new(TaskRun {

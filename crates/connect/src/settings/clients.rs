@@ -85,6 +85,7 @@ impl ClientType {
             }
             Self::Admin => properties.apply(&mut client),
         };
+
         // Whether settings fit together can only be said of all of them.
         match checked {
             Err(

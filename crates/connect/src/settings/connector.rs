@@ -72,11 +72,13 @@ pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
                     values: offers.clone(),
                     visible: true,
                 });
+
             match default {
                 Some(class) => key.default(class),
                 None => key.optional(),
             }
         };
+
     let Defaults {
         key_converter,
         value_converter,
@@ -85,6 +87,7 @@ pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
         header_converters,
         ..
     } = defaults;
+
     let common = ConfigDef::of(vec![
         Key::new("name", Type::String)
             .importance(High)
@@ -136,6 +139,7 @@ pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
         .width(Middle)
         .display_name("Reload Action"),
     ]);
+
     let definition = errors(common).with_policy(
         Policy::new()
             .without_effect(
@@ -148,6 +152,7 @@ pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
                 "only Confluent's commercial connectors read it",
             ),
     );
+
     match kind {
         Kind::Sink => sink(definition),
         _ => source(definition, defaults),
@@ -358,12 +363,14 @@ fn transactions(defaults: &Defaults) -> ConfigDef {
             "sources write in transactions only on a worker with `exactly.once.source.support=enabled`",
         );
     }
+
     if !defaults.is_distributed {
         policy = policy.refuse(
             ["offsets.storage.topic"],
             "in standalone mode, all source offsets are in the worker's file; remove it, or use distributed mode",
         );
     }
+
     ConfigDef::of(vec![
         choice(
             "exactly.once.support",
@@ -425,6 +432,7 @@ pub(crate) fn topic_creation(group: &str) -> ConfigDef {
     if group == "default" {
         return ConfigDef::new().define(factor).define(partitions);
     }
+
     ConfigDef::of(vec![
         key(
             "include",

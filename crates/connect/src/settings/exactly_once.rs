@@ -102,6 +102,7 @@ pub(crate) fn findings(
                  `exactly.once.source.support=enabled`.",
             );
         }
+
         match connector.exactly_once_support() {
             ExactlyOnceSupport::Supported => {}
             ExactlyOnceSupport::Unsupported => {
@@ -117,6 +118,7 @@ pub(crate) fn findings(
             ),
         }
     }
+
     if is_enabled
         && Boundary::new(config, Duration::ZERO) == Boundary::Connector
         && !connector.can_define_transactions()

@@ -97,6 +97,7 @@ pub(crate) fn connector(
 ) -> Result<Vec<Notice>, Refusals> {
     let mut review = Review::new(settings);
     review.by_policy(&Policy::new().obey(OWNER_KEYS));
+
     // JSON has no comments, so people write them as keys, and turn a setting off with a sign in front.
     review.by_policy(&Policy::new().without_effect(["_*", "#*", "//*"], "it is read as a comment"));
     for key in CONVERTERS {
@@ -116,6 +117,7 @@ pub(crate) fn connector(
             }
         }
     }
+
     stages(
         &mut review,
         settings,
@@ -131,6 +133,7 @@ pub(crate) fn connector(
         topic_creation(&mut review, defaults, settings);
         transaction_interval(&mut review, settings);
     }
+
     review.by_policy(&connector::definition(plugin.kind(), defaults).policy());
     review.finish(|rest| plugin.connector.definition.verdicts("", rest))
 }
@@ -177,12 +180,14 @@ fn overrides(review: &mut Review, defaults: &Defaults, kind: Kind, settings: &Se
         review.add(forbidden.iter().filter_map(|(key, value)| {
             Some(Verdict::Refused(Refusal::new(key, value, forbids(key)?)))
         }));
+
         if client == ClientType::Producer {
             review.by_policy(&ClientType::transactional_id(prefix));
             if kind == Kind::Source && defaults.exactly_once == SourceSupport::Enabled {
                 review.by_policy(&ClientType::for_transactions(prefix));
             }
         }
+
         if client == ClientType::Consumer {
             if kind == Kind::Source {
                 review.by_policy(&Policy::new().without_effect(
@@ -192,6 +197,7 @@ fn overrides(review: &mut Review, defaults: &Defaults, kind: Kind, settings: &Se
             }
             review.by_policy(&ClientType::auto_commit(prefix, settings));
         }
+
         let own = review.take(&|key| key.starts_with(prefix));
         let policy = Policy::new().include(prefix, client.policy());
         review.add(own.iter().map(|(key, value)| policy.judge(key, value)));

@@ -179,10 +179,12 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let Some(start) = start.or_else(|| value.starts_with("jdbc:").then_some(5)) else {
         return Vec::new();
     };
+
     // Text that only contains an address, such as a query, has other things behind `?`.
     let is_address = !value.trim().contains(char::is_whitespace);
     let rest = &value[start..];
     let mut hidden = Vec::new();
+
     // These have a colon before their parameters. As with SQL Server, an `@` in a parameter ends no login.
     let has_colon = ["jdbc:db2:", "jdbc:informix"]
         .iter()
@@ -192,6 +194,7 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     } else {
         authority(rest, is_oracle || is_address && value.starts_with("jdbc:"))
     };
+
     if let Some((login, _)) = authority.rsplit_once('@')
         && let Some((user, _)) = login.split_once(if is_oracle { '/' } else { ':' })
     {
@@ -201,6 +204,7 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
             is_secret: true,
         });
     }
+
     let host = authority.rfind('@').unwrap_or(0);
     // Some forget the `?` before the parameters.
     let question = rest[host..].find(['?', ';', '&']).map(|found| host + found);
@@ -211,12 +215,14 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let Some(question) = colon.or(question) else {
         return hidden;
     };
+
     let separator = if rest[question..].starts_with([';', ':']) {
         ';'
     } else {
         '&'
     };
     let mut place = start + question + 1;
+
     for pair in value[place..].split(separator) {
         if let Some((name, text)) = pair.split_once('=') {
             let known = name.to_ascii_lowercase();
@@ -242,6 +248,7 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
         }
         place += pair.len() + 1;
     }
+
     hidden.retain(|hidden| !hidden.place.is_empty());
     hidden
 }
@@ -252,11 +259,13 @@ fn authority(text: &str, is_jdbc: bool) -> &str {
     if !is_jdbc || regular.contains('@') || !regular.contains(':') {
         return regular;
     }
+
     let has_port = regular.rsplit(':').next().is_some_and(|port| {
         port.split([';', '&'])
             .next()
             .is_some_and(|port| port.parse::<u16>().is_ok())
     });
+
     // Behind a port, an `@` can belong to a parameter.
     let searched = if has_port {
         text.split(['?', ';', '&']).next().unwrap_or(text)
@@ -306,6 +315,7 @@ impl Secrets {
                 .map(|hidden| value[hidden.place].to_owned())
                 .collect()
         };
+
         // Taking out very short texts would make others unreadable.
         let mut secrets: Vec<_> = resolved
             .iter()
@@ -378,6 +388,7 @@ mod tests {
             ("security.protocol", "SSL"),
             ("topic", "t"),
         ]);
+
         let mut shown = hide(Some(&definition), &known);
         assert!(
             shown.values().all(|value| !value.contains("secret-")),
@@ -387,6 +398,7 @@ mod tests {
             shown["other.url"],
             "jdbc:postgresql://host/db?user=u&password=[hidden]&ssl=true"
         );
+
         let expected = "jdbc:postgresql://u:[hidden]@host/db?pin=[hidden]&sslmode=require&key=[hidden]&ssl=true";
         assert_eq!(
             (&shown["two.url"], &shown["sql"]),
@@ -394,6 +406,7 @@ mod tests {
         );
         assert_eq!(shown["connection.password"], "${file:/etc/p:password}");
         assert_eq!(shown["security.protocol"], "SSL");
+
         let without_password = [
             "connection.pasword",
             "connection.psswrd",
@@ -411,6 +424,7 @@ mod tests {
         );
         restore(&mut shown, &known);
         assert_eq!(shown, known);
+
         let masked = settings(&[("transforms.mask.replacement", "[hidden]")]);
         assert_eq!(
             unknown(Some(&definition), &masked).count(),

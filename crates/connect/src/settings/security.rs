@@ -48,6 +48,7 @@ fn read(settings: &Settings) -> Result<SecuritySettings, Refusal> {
     };
     let listener = value("listeners").and_then(|text| web::Listener::parse(text).ok());
     let scheme = listener.map_or("http", |(first, _)| first.scheme());
+
     if let Some(other) =
         value("rest.advertised.listener").filter(|other| !other.eq_ignore_ascii_case(scheme))
     {
@@ -55,6 +56,7 @@ fn read(settings: &Settings) -> Result<SecuritySettings, Refusal> {
             format!("only the first entry of `listeners` is served, and that has {scheme}");
         return Err(Refusal::new("rest.advertised.listener", other, reason));
     }
+
     if let Some(other) =
         value("connect.protocol").filter(|protocol| read.has_login() && *protocol != "sessioned")
     {

@@ -76,6 +76,7 @@ pub(crate) fn allows_address(entry: &str, address: &str) -> bool {
     else {
         return false;
     };
+
     let is_name = host
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));

@@ -85,6 +85,7 @@ pub(crate) fn definition(
         &catalogue.predicates,
         |name| Some(catalogue.predicate(name).ok()?.definition.clone()),
     );
+
     if plugin.kind() == Kind::Source {
         definition = topic_groups(definition, settings);
     }
@@ -133,10 +134,12 @@ fn stages<T: ?Sized>(
                 values: classes.clone(),
                 visible: true,
             });
+
         if definition.get(&key.name).is_some() {
             continue;
         }
         definition = definition.define(key);
+
         let class = settings.get(&format!("{prefix}type"));
         if let Some(inner) = class.and_then(|class| inner(class.trim())) {
             definition = definition.embed(&prefix, &group, 2, &inner.sorted());
@@ -175,18 +178,22 @@ pub(crate) fn validate(
     let mut own = own(settings);
     own.retain(|key, _| !super::teams::OWNER_KEYS.contains(&key.as_str()));
     configs.extend(definition.misspelled(&own));
+
     let mut infos = ConfigInfos::new(&settings["connector.class"], configs);
     for list_key in STAGES {
         unlisted(list_key, settings, &mut infos);
     }
+
     classes(catalogue, settings, &mut infos);
     converters(catalogue, defaults, settings, &mut infos);
     overrides(settings, &mut infos);
     misspelled_in_stages(catalogue, settings, &mut infos);
+
     let plugin = lookup::connector(catalogue, settings)?;
     if plugin.kind() == Kind::Sink {
         topics(settings, &mut infos);
     }
+
     let notices = review::connector(catalogue, defaults, plugin, settings).unwrap_or_else(
         |Refusals(mut refusals)| {
             // One error for a setting is enough.
@@ -270,11 +277,13 @@ fn unlisted(list_key: &str, settings: &Settings, infos: &mut ConfigInfos) {
         }) {
             continue;
         }
+
         let alias = rest.split('.').next().unwrap_or(rest);
         infos.add_error(
             list_key,
             format!("`{list_key}` does not have {alias}, but {key} is set; add {alias} to it, or remove its settings"),
         );
+
         // One error for each is enough.
         listed.push(alias.to_owned());
     }
@@ -291,10 +300,12 @@ fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) 
         {
             infos.add_error(&key, error.to_string());
         }
+
         let key = format!("transforms.{alias}.predicate");
         if let Some(name) = settings.get(&key).filter(|name| !predicates.contains(name)) {
             infos.add_error(&key, format!("`predicates` does not have {name}"));
         }
+
         let negate = format!("transforms.{alias}.negate");
         if settings.contains_key(&negate) && !settings.contains_key(&key) {
             let error = format!(
@@ -303,6 +314,7 @@ fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) 
             infos.add_error(&negate, error);
         }
     }
+
     for alias in &predicates {
         let key = format!("predicates.{alias}.type");
         if let Some(Err(error)) = settings
@@ -331,6 +343,7 @@ fn converters(
         let Some(class) = named.or(default.as_deref()) else {
             continue;
         };
+
         let definition = match lookup::converter(catalogue, key, class) {
             Ok(definition) => definition,
             Err(error) if named.is_some() => {
@@ -340,12 +353,14 @@ fn converters(
             // That is the worker's fault.
             Err(_) => continue,
         };
+
         let prefix = format!("{key}.");
         let mut inner = with_prefix(settings, &prefix);
         inner
             .entry("converter.type".to_owned())
             .or_insert_with(|| key.trim_end_matches(".converter").to_owned());
         connector::inherit_registry(definition, &mut inner, defaults.registry_url.as_deref());
+
         let mut found = if named.is_some() {
             definition.validate(&inner)
         } else {
@@ -381,10 +396,12 @@ fn topics(settings: &Settings, infos: &mut ConfigInfos) {
         }
         _ => None,
     };
+
     if let Some(error) = error {
         infos.add_error("topics", error.to_owned());
         infos.add_error("topics.regex", error.to_owned());
     }
+
     let pattern = match pattern.map(client::TopicPattern::new).transpose() {
         Ok(pattern) => pattern,
         Err(error) => {
@@ -392,12 +409,14 @@ fn topics(settings: &Settings, infos: &mut ConfigInfos) {
             None
         }
     };
+
     let Some(queue) = settings
         .get("errors.deadletterqueue.topic.name")
         .filter(|name| !name.is_empty())
     else {
         return;
     };
+
     let reads_own_queue = topics.contains(queue)
         || pattern.is_some_and(|pattern| pattern.is_match(queue).unwrap_or(false));
     if reads_own_queue {

@@ -165,6 +165,7 @@ pub fn review_settings(
         };
         review.converter(catalogue, key, class);
     }
+
     providers(&mut review, settings);
     exactly_once(&mut review, settings);
     other_mode(&mut review, settings);
@@ -173,11 +174,13 @@ pub fn review_settings(
     review.by_policy(&Policy::new().obey([format!("{}*", teams::PREFIX)]));
     review.by_policy(&Policy::new().obey(["mainstem.java.worker.ssl.*"]));
     review.add(security::review(settings));
+
     let of_port = settings
         .keys()
         .filter(|key| web::Dialect::Connect.is_only_for_port(key, settings));
     review.by_policy(&Policy::new().obey(of_port.cloned()));
     review.add(OverridePolicy::review(settings));
+
     let mut policy = Policy::new()
         .include("", admin_policy())
         .obey(Properties::known_keys());
@@ -185,6 +188,7 @@ pub fn review_settings(
         policy = policy.include(client.worker_prefix(), client.policy());
         review.add(client_values(client, settings));
     }
+
     let policy = policy.include("", &definition.policy());
     review.by_policy(&ClientType::auto_commit(
         ClientType::Consumer.worker_prefix(),
@@ -244,6 +248,7 @@ fn other_mode(review: &mut Review, settings: &Settings) {
         return review
             .by_policy(&policy.without_effect(["connector.storage.file.filename"], reason));
     }
+
     let distributed = group::definition().policy();
     let is_unused = |key: &str, value: &str| {
         key != "offset.storage.file.filename"

@@ -105,6 +105,7 @@ impl ConnectorFile {
             (Request::Delete(_), _) => None,
             _ => return Ok(()),
         };
+
         if next.as_ref() == known {
             return Ok(());
         }

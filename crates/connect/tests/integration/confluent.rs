@@ -32,6 +32,7 @@ fn converters_agree_with_confluents() {
         answered.len() * 10 > cases.len() * 8,
         "Confluent's converters have failed in too many cases"
     );
+
     let plugins = convert::all();
     let create = |class: &str, given: &Json| {
         let mut all = settings(given);
@@ -43,6 +44,7 @@ fn converters_agree_with_confluents() {
         &json!({ "replace.null.with.default": "false" }),
     );
     let mut problems = Vec::new();
+
     for case in &answered {
         let found = compare(
             case,
@@ -58,6 +60,7 @@ fn converters_agree_with_confluents() {
             )
         }));
     }
+
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     println!("{} cases agree", answered.len());
 }
@@ -86,6 +89,7 @@ fn compare(
     let mut problems: Vec<_> = differing
         .map(|key| format!("{key} is {}, not {}", found[key], expected[key]))
         .collect();
+
     if let Some(envelope) = case["envelope"].as_str() {
         let data = envelopes.decode(topic, Some(&envelope.to_owned().into()))?;
         let ours = match converter.encode(&format!("{topic}-ours"), &data) {
@@ -94,6 +98,7 @@ fn compare(
             }
             encoded => encoded?.unwrap(),
         };
+
         // The entries of a map have no order, and Confluent's converter gives an unsigned wrapper more bytes than it needs.
         let has_one_form = !["\"map\"", "\"uint32\"", "\"fixed32\""]
             .iter()
@@ -118,6 +123,7 @@ fn is_documented(case: &Json, key: &str, ours: &Json) -> bool {
             .ok()?
             .with_scale(9)
     };
+
     let (fact, path) = key.split_once(' ').unwrap();
     match (text(&case["format"]), fact) {
         (_, "version") if path.is_empty() => {
@@ -174,12 +180,14 @@ fn describe_schema(facts: &mut Json, path: &str, schema: &Schema) {
     for (name, value) in schema.parameters() {
         facts[format!("parameter {path} {name}")] = value.as_str().into();
     }
+
     describe_value(
         facts,
         &format!("default {path}"),
         schema,
         schema.default().unwrap_or(&Value::Null),
     );
+
     match schema.kind() {
         Kind::Struct(fields) => {
             fields

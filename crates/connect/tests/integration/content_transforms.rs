@@ -86,6 +86,7 @@ fn a_filter_reads_structs_and_drops_nothing_by_mistake() {
     assert!(
         apply("Filter$Value", including("$.at"), Data::schemaless("{}")).contains("JsonConverter")
     );
+
     let deep = format!("$[?{}", "(".repeat(100_000));
     for path in [
         "$.at == 5",

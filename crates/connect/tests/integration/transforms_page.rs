@@ -205,6 +205,7 @@ fn section(page: &mut String, (name, what): (&str, &str), definition: &ConfigDef
     if definition.keys().is_empty() {
         return;
     }
+
     page.push_str("\n| setting | default | what it does |\n|---|---|---|\n");
     for key in definition.keys() {
         let default = match &key.default {

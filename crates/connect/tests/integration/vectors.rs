@@ -74,6 +74,7 @@ fn answers_are_those_of_kafka() {
             known.unwrap()
         })
         .collect();
+
     let mut problems = String::new();
     for (case, answer) in answers(&cases) {
         let line = recorded
@@ -99,6 +100,7 @@ fn answers_are_those_of_kafka() {
         )
         .unwrap();
     }
+
     assert!(
         recorded.next().is_none(),
         "Kafka was asked more: record the answers again"
@@ -204,6 +206,7 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
         let plugin = find(&converters, &format!("org.apache.kafka.connect.{class}"));
         let mut all = settings.clone();
         all.insert("converter.type".to_owned(), "header".to_owned());
+
         let converter = || {
             plugin
                 .create(&all)
@@ -219,6 +222,7 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
             );
             add(class, &settings, &format!("reads {input}"), answer);
         }
+
         for (index, envelope) in list(&step[3]).iter().enumerate() {
             let header = Header {
                 key: "name".into(),
@@ -379,6 +383,7 @@ fn show_schema(schema: &Schema) -> String {
         }
         _ => {}
     }
+
     text.push_str(if schema.is_optional() { "?" } else { "" });
     schema
         .name()
@@ -392,6 +397,7 @@ fn show_schema(schema: &Schema) -> String {
         .doc()
         .iter()
         .for_each(|doc| write!(text, " ({doc})").unwrap());
+
     if !schema.parameters().is_empty() {
         let mut parameters: Vec<_> = schema
             .parameters()
@@ -401,6 +407,7 @@ fn show_schema(schema: &Schema) -> String {
         parameters.sort();
         write!(text, " {{{}}}", parameters.join(", ")).unwrap();
     }
+
     schema
         .default()
         .iter()

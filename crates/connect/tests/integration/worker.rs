@@ -53,6 +53,7 @@ impl Fixture {
             ("offset.storage.file.filename", &file),
             ("task.shutdown.graceful.timeout.ms", "2000"),
         ]);
+
         let world = Arc::new(World::default());
         let connect = Connect::start(plugins::catalogue(&world), &settings).unwrap();
         Self {

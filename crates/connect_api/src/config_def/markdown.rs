@@ -33,11 +33,13 @@ impl ConfigDef {
                     continue;
                 }
             };
+
             match not_obeyed.iter_mut().find(|(_, known)| *known == treatment) {
                 Some((names, _)) => names.push(format!("`{name}`")),
                 None => not_obeyed.push((vec![format!("`{name}`")], treatment)),
             }
         }
+
         let row = |(names, treatment): &(Vec<String>, String)| {
             format!("| {} | {treatment} |\n", names.join(", "))
         };
@@ -48,6 +50,7 @@ impl ConfigDef {
                 not_obeyed.iter().map(row).collect(),
             ),
         ];
+
         let filled = tables.iter().filter(|(_, rows)| !rows.is_empty());
         filled
             .map(|(header, rows)| format!("{header}\n|---|---|---|\n{rows}"))

@@ -80,6 +80,7 @@ impl ConfigDef {
             .iter()
             .map(|(key, value)| policy.judge(key, value))
             .collect();
+
         for Review { prefix, judge } in &self.reviews {
             verdicts.extend(
                 judge(&with_prefix(&own, prefix))
@@ -87,6 +88,7 @@ impl ConfigDef {
                     .map(|it| prefixed(prefix, it)),
             );
         }
+
         verdicts
             .into_iter()
             .map(|verdict| prefixed(prefix, verdict))

@@ -60,6 +60,7 @@ fn wrong_values_are_refused_with_kafkas_words() {
         "ten",
         Some("Invalid value ten for configuration batch.size: Not a number of type INT"),
     );
+
     let min = "Invalid value 0 for configuration batch.size: Value must be at least 1";
     check("batch.size", "0", Some(min));
     check(
@@ -69,6 +70,7 @@ fn wrong_values_are_refused_with_kafkas_words() {
             "Invalid value bulky for configuration mode: String must be one of: bulk, incrementing",
         ),
     );
+
     let boolean =
         "Invalid value yes for configuration validate: Expected value to be either true or false";
     check("validate", "yes", Some(boolean));
@@ -112,6 +114,7 @@ fn passwords_are_not_shown() {
         "secret-1"
     );
     assert!(!format!("{config:?}").contains("secret-1"));
+
     let refusing = ConfigDef::new()
         .define(Key::new("password", Type::Password).check(|_| Err("too short".into())));
     let error = refusing
@@ -121,6 +124,7 @@ fn passwords_are_not_shown() {
         error.to_string(),
         "Invalid value [hidden] for configuration password: too short"
     );
+
     let shown = serde_json::to_string(&definition().validate(&given)).expect("it can be shown");
     assert!(
         !shown.contains("secret-1") && shown.contains("[hidden]"),
@@ -137,6 +141,7 @@ fn misspelled_keys_get_a_suggestion() {
             .flat_map(|info| info.value.errors)
             .collect::<Vec<_>>()
     };
+
     let error = "Configuration is not defined: bacth.size, did you mean batch.size?";
     assert_eq!(check(&[("file", "a"), ("bacth.size", "1")]), [error]);
     let error = "Configuration is not defined: batch.sizes, did you mean batch.size?";
@@ -161,6 +166,7 @@ fn answers_have_kafkas_form() {
             .group("File", 1)
             .width(Width::Long),
     );
+
     let infos = ConfigInfos::new("FileStreamSource", definition.validate(&Settings::new()));
     let expected = serde_json::json!({
         "name": "FileStreamSource", "error_count": 1, "groups": ["File"],
@@ -231,6 +237,7 @@ fn embedded_definitions_keep_their_rules() {
             .misspelled(&settings(&[("batchsize", "1")]))
             .is_empty()
     );
+
     let outer = ConfigDef::new().embed("inner.", "Inner", 1, &inner);
     assert_eq!(
         review(&outer, &[("inner.factor", "2")]),

@@ -82,6 +82,7 @@ impl ConfigInfos {
                 groups.push(group.clone());
             }
         }
+
         let error_count = configs.iter().map(|info| info.value.errors.len()).sum();
         Self {
             name: name.to_owned(),

@@ -57,6 +57,7 @@ pub async fn check_sink(
         {
             outcome.expect("the task takes records");
         }
+
         drop(task);
         durable = run.durable.load(Relaxed);
         assert!(
@@ -97,6 +98,7 @@ pub async fn check_sink_exactly_once(
         committed = successor.durable.load(Relaxed);
         judge(stored().await, committed.max(zombie.durable.load(Relaxed)));
     }
+
     let last = check.run(committed..count);
     let written = timeout(TIMEOUT, last.write(&mut *check.task().await, random)).await;
     written
@@ -168,6 +170,7 @@ impl<'a> Check<'a> {
         let mut new_task = self.task().await;
         let old_random = random.fork();
         let new_random = random.fork();
+
         // Each owns its task, so that its locks end with it.
         let mut old = Box::pin(async move { zombie.write(&mut *old_task, old_random).await });
         let mut new = Box::pin(async move { successor.write(&mut *new_task, new_random).await });
@@ -188,6 +191,7 @@ impl<'a> Check<'a> {
                 drop(new.await);
             }
         };
+
         // A zombie may try again for ever.
         let _ = tokio::join!(timeout(HEAD_START * 4, old), timeout(TIMEOUT, new));
     }
@@ -210,6 +214,7 @@ impl Run<'_> {
         if let Some(begin) = task.assigned(std::slice::from_ref(at)).await?.get(at) {
             self.next.store(self.index(*begin), Relaxed);
         }
+
         let max_batch = (self.end.saturating_sub(self.next.load(Relaxed)) / 4).clamp(1, 100);
         loop {
             yield_now().await;
@@ -218,10 +223,12 @@ impl Run<'_> {
             if !batch.is_empty() || task.call_again_at().is_some_and(|at| at <= Instant::now()) {
                 self.put(task, batch).await?;
             }
+
             let has_all = self.next.load(Relaxed) >= self.end;
             if has_all || random.below(4) == 0 {
                 self.flush(task).await?;
             }
+
             if has_all {
                 if self.end < records.len() || self.durable.load(Relaxed) == records.len() {
                     return Ok(());

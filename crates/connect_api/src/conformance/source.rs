@@ -70,6 +70,7 @@ pub async fn check_source(plugin: &ConnectorPlugin, settings: &Settings, count: 
         } else {
             committed.clone()
         };
+
         if !matches!(
             timeout(random.call_timeout(number), task.start(&from)).await,
             Ok(Ok(()))
@@ -77,6 +78,7 @@ pub async fn check_source(plugin: &ConnectorPlugin, settings: &Settings, count: 
             assert!(number < MAX_DROPPED_TASKS, "the task does not start");
             continue;
         }
+
         let mut last = HashMap::new();
         while next
             .iter()
@@ -86,6 +88,7 @@ pub async fn check_source(plugin: &ConnectorPlugin, settings: &Settings, count: 
             else {
                 break;
             };
+
             for record in polled.expect("the task reads") {
                 let index = next
                     .get_mut(&record.partition)
@@ -103,10 +106,12 @@ pub async fn check_source(plugin: &ConnectorPlugin, settings: &Settings, count: 
                         .map(|offset| (record.partition, (offset, *index))),
                 );
             }
+
             for (partition, offset) in task.take_positions() {
                 let index = next.get(&partition).copied().unwrap_or(0);
                 last.insert(partition, (offset, index));
             }
+
             if random.below(2) == 0 {
                 for (partition, (offset, index)) in last.drain() {
                     before_committed
@@ -119,12 +124,14 @@ pub async fn check_source(plugin: &ConnectorPlugin, settings: &Settings, count: 
                     .expect("the task is told what was committed");
             }
         }
+
         if next
             .iter()
             .all(|(partition, index)| *index >= expected[partition].len())
         {
             return;
         }
+
         assert!(
             number < MAX_DROPPED_TASKS,
             "the source does not return all records again"

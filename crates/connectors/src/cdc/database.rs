@@ -206,6 +206,7 @@ pub(super) async fn connect(settings: &Arc<Settings>) -> Result<Box<dyn Database
             missing.name()
         )))?,
     };
+
     for statement in &settings.initial_statements {
         rows(&mut *database, statement)
             .await

@@ -119,6 +119,7 @@ impl Events {
             .into_iter()
             .chain(after)
             .try_for_each(|row| table.admit(row))?;
+
         let source = self.source(database.origin(table.id(), false), Value::Null);
         let converted = || {
             let value = |row: Option<&Row>| row.map_or(Ok(Value::Null), |row| table.value(row));
@@ -127,6 +128,7 @@ impl Events {
                 .map_or(Ok(Data::null()), |row| table.key(row))?;
             Ok((key, value(before)?, value(after)?))
         };
+
         let (key, old, new) = match converted() {
             Ok(converted) => converted,
             Err(reason) => {
@@ -134,10 +136,12 @@ impl Events {
                 return Ok(());
             }
         };
+
         if operation != Operation::Update {
             self.push_change(database, table, key, [old, new, source], None);
             return Ok(());
         }
+
         match before
             .and_then(|row| table.key(row).ok())
             .filter(|old_key| old_key.value != key.value)
@@ -189,6 +193,7 @@ impl Events {
             if is_delete { "d" } else { "c" },
             header,
         );
+
         if let Some((key, header)) = tombstone {
             let headers = header
                 .into_iter()
@@ -245,6 +250,7 @@ impl Events {
             micros,
             nanos,
         ];
+
         let value = Data::new(Arc::clone(&table.envelope), Value::Struct(fields.into()));
         let headers = header
             .into_iter()
@@ -349,6 +355,7 @@ impl Events {
             return Value::Null;
         };
         transaction.count += 1;
+
         let of_table = table.map_or(1, |id| {
             *transaction
                 .by_table
@@ -356,11 +363,13 @@ impl Events {
                 .and_modify(|count| *count += 1)
                 .or_insert(1)
         });
+
         let total = transaction.count;
         if total == 1 {
             let (id, millis) = transaction.began.clone();
             self.push_transaction(&id, "BEGIN", [Value::Null, Value::Null], millis);
         }
+
         Value::Struct(
             [
                 database.transaction_id().into(),
@@ -380,12 +389,14 @@ impl Events {
         else {
             return;
         };
+
         let mut tables: Vec<_> = by_table
             .into_iter()
             .map(|(id, count)| (id.to_string(), count))
             .collect();
         tables.cold_sort();
         java::sort_in_hash_order(&mut tables, |(name, _)| name);
+
         let tables = tables
             .into_iter()
             .map(|(name, count)| Value::Struct([name.into(), count.into()].into()));
@@ -476,6 +487,7 @@ impl Schemas {
                 name(structure(value), names[1]),
             ]
         };
+
         let text = |name| (name, Schema::string());
         let optional_text = |name| (name, Schema::string().optional());
         let time = ("ts_ms", Schema::int64());
@@ -506,6 +518,7 @@ impl Schemas {
             ("transaction", transaction_block()),
             ("message", named(message, "connector.postgresql.Message")),
         ];
+
         let mut schema_change = vec![source, time.clone()];
         schema_change.extend(["databaseName", "schemaName", "ddl"].map(optional_text));
         let transaction_names = ["TransactionMetadataKey", "TransactionMetadataValue"];

@@ -191,6 +191,7 @@ impl Kind {
             Self::Vector(vector) => return vector.value(raw),
             _ => {}
         }
+
         let text = str::from_utf8(raw).ok()?;
         Some(match self {
             Self::Boolean | Self::BitDigits(1) => {

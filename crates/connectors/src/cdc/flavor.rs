@@ -45,6 +45,7 @@ impl Flavor {
             fields.extend([text("file"), number("pos"), ("row", Schema::int32())]);
             fields.extend([number("thread"), text("query")].map(optional));
         }
+
         named(
             structure(fields),
             &format!("connector.{}.Source", self.name()),
@@ -103,6 +104,7 @@ impl Flavor {
         if self == Self::Postgres {
             return format!("({}) > ({})", names.join(", "), literals.join(", "));
         }
+
         // MySQL uses no index for a comparison of rows.
         names.iter().zip(&literals).rev().fold(
             String::new(),
@@ -120,6 +122,7 @@ impl Flavor {
             .iter()
             .all(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'.'));
         let index = |label: &str| column.labels.iter().position(|known| known == label);
+
         match column.kind {
             _ if self == Self::Postgres => self.text(&text),
             // These are ordered by their numbers.
@@ -153,6 +156,7 @@ impl Flavor {
         {
             return address.octets().into();
         }
+
         match column.kind {
             Kind::Text | Kind::Bytes => raw,
             // Conversion would make all zero dates equal.

@@ -42,6 +42,7 @@ pub fn column_text(data: &[u8]) {
         Shape::MysqlPoint,
     ]
     .map(Kind::Shape);
+
     let times = [
         Kind::Date,
         Kind::Time(3),
@@ -50,6 +51,7 @@ pub fn column_text(data: &[u8]) {
         Kind::ZonedTime,
         Kind::Interval,
     ];
+
     let others = [
         Kind::Money(2),
         Kind::BitDigits(9),
@@ -57,6 +59,7 @@ pub fn column_text(data: &[u8]) {
         Kind::Hstore,
         Kind::Array(Box::new(Kind::Text)),
     ];
+
     for kind in shapes
         .into_iter()
         .chain(times)
@@ -106,6 +109,7 @@ pub fn binlog(mut data: &[u8]) {
             .expect("it has the required settings");
         Arc::new(Settings::new(&config, Flavor::Mysql).expect("they are valid"))
     });
+
     let mut log = Log::new(&SETTINGS, Server::default());
     let mut widths = std::collections::HashMap::new();
     while let [kind, length, rest @ ..] = data {
@@ -118,6 +122,7 @@ pub fn binlog(mut data: &[u8]) {
             },
             body,
         );
+
         loop {
             match entry {
                 Ok(Entry::Table(number, description)) => {
@@ -135,6 +140,7 @@ pub fn binlog(mut data: &[u8]) {
                 Ok(_) => {}
                 Err(_) => return,
             }
+
             if !log.has_rows() {
                 break;
             }

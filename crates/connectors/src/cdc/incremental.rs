@@ -142,6 +142,7 @@ impl Incremental {
             refuse("its data is not JSON");
             return Ok(());
         };
+
         let names = data["data-collections"]
             .as_array()
             .into_iter()
@@ -151,6 +152,7 @@ impl Incremental {
             .map(|name| name.replace('"', ""))
             .collect::<Vec<_>>()
             .join(",");
+
         match (kind.as_str(), Patterns::parse("data-collections", &names)) {
             ("snapshot-window-open", _) => self
                 .chunk
@@ -205,10 +207,12 @@ impl Incremental {
         let Some(request) = self.requests.front().cloned() else {
             return Ok(());
         };
+
         // The chunk could have an older row than one that was sent.
         if self.watermark_table().is_none() && !database.sees_log().await? {
             return Ok(());
         }
+
         match self.select(database, &request).await {
             Ok(None) => self.postponed_until = Some(Instant::now() + POSTPONEMENT),
             Ok(chunk) => self.chunk = chunk,
@@ -265,6 +269,7 @@ impl Incremental {
             .await?;
         let description = description.ok_or_else(|| missing("it is gone"))?;
         let mut scan = Scan::new(Table::new(description, &self.settings)?, flavor);
+
         if scan.order.is_empty() {
             let table = &scan.table.description;
             let column = request
@@ -275,6 +280,7 @@ impl Incremental {
             let advice = "it has no primary key that orders its rows; name a unique column with NOT NULL in the signal's `surrogate-key`";
             scan.order = vec![column.ok_or_else(|| missing(advice))?];
         }
+
         let id = format!("{WATERMARK}{:016x}", rand::random::<u64>());
         let signals = self.watermark_table().map(|table| flavor.table(table));
         let mark = |signals: &str, side: &str| {
@@ -285,6 +291,7 @@ impl Incremental {
         if let Some(signals) = &signals {
             rows(database, &mark(signals, "open")).await?;
         }
+
         if let Some(transaction) = database.await_prepared().await? {
             self.settings.report.warn(format!(
                 "the snapshot of `{}` had to wait for the prepared XA transaction `{transaction}`",
@@ -292,6 +299,7 @@ impl Incremental {
             ));
             return Ok(None);
         }
+
         let sql = scan.select(flavor, self.after.as_ref(), request.condition.as_deref());
         scan.begin(database, &format!("{sql} LIMIT {size}")).await?;
         let mut found = Vec::new();
@@ -302,10 +310,12 @@ impl Incremental {
             end = Some(scan.key(&row));
             found.push(Some(row));
         }
+
         match &signals {
             Some(signals) => drop(rows(database, &mark(signals, "close")).await?),
             None => database.mark_end().await?,
         }
+
         if let Some(signals) = signals
             .as_ref()
             .filter(|_| self.settings.deletes_watermarks)
@@ -316,6 +326,7 @@ impl Incremental {
             )
             .await?;
         }
+
         let is_open = signals.is_none();
         let end = end.filter(|_| found.len() == size);
         Ok(Some(Chunk {
@@ -352,6 +363,7 @@ impl Incremental {
         else {
             return;
         };
+
         let in_chunk = |row: &Row| -> Row {
             let value = |name: &str| {
                 table
@@ -365,6 +377,7 @@ impl Incremental {
                 .map(|column| value(&column.name))
                 .collect()
         };
+
         let old = before.and_then(|row| {
             rows[*indexes.get(&scan.canonical_key(flavor, &in_chunk(row)))?].take()
         });
@@ -373,6 +386,7 @@ impl Incremental {
         let Some(index) = indexes.get(&scan.canonical_key(flavor, &new)) else {
             return;
         };
+
         let kept = rows[*index]
             .take()
             .or(old)
@@ -397,6 +411,7 @@ impl Incremental {
         else {
             return Ok(());
         };
+
         for row in rows.iter().flatten() {
             events.read(database, &mut scan.table, row, "incremental")?;
         }
@@ -408,6 +423,7 @@ impl Incremental {
             );
             self.requests.pop_front();
         }
+
         self.after = end;
         Ok(())
     }

@@ -42,6 +42,7 @@ pub(super) fn parse(settings: &Settings) -> Result<Vec<(Patterns, Mask)>, Findin
             (_, Some(rest)) => length(rest, "to.").map(Mask::Truncate),
             _ => continue,
         };
+
         let message = "is not one of column.truncate.to.N.chars, column.mask.with.N.chars and \
                        column.mask.hash[.v2].ALGORITHM.with.salt.SALT, with SHA-1, SHA-256, SHA-384 or SHA-512";
         let mask = mask.ok_or_else(|| Finding {
@@ -50,6 +51,7 @@ pub(super) fn parse(settings: &Settings) -> Result<Vec<(Patterns, Mask)>, Findin
         })?;
         masks.push((Patterns::parse(key, columns)?, mask));
     }
+
     masks.cold_sort_by_key(|(_, mask)| matches!(mask, Mask::Truncate(_)));
     Ok(masks)
 }
@@ -130,6 +132,7 @@ fn serialized(text: &str) -> Vec<u8> {
             ]),
         }
     }
+
     let length = (modified_utf8.len() as u64).to_be_bytes();
     let (tag, length) = if modified_utf8.len() <= 0xffff {
         (0x74, &length[6..])

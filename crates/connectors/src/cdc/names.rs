@@ -46,6 +46,7 @@ impl Patterns {
             }
             false
         };
+
         let compile = |text: &str| {
             AnchoredPattern::new(&format!("(?i){}", text.replace("\\,", ","))).map_err(|error| {
                 Finding::new(
@@ -54,6 +55,7 @@ impl Patterns {
                 )
             })
         };
+
         let texts = list
             .split(separates)
             .map(str::trim)

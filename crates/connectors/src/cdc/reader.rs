@@ -75,17 +75,20 @@ impl Reader {
                 offset,
             )
         });
+
         if let Occasion::Recovery { skips_log } = occasion {
             offset = None;
             if skips_log {
                 database.skip_log().await?;
             }
         }
+
         if let Some(stored) = offset.filter(|_| settings.follows_log())
             && let Some(gap) = database.gap(stored).await?
         {
             return Err(Error::loss(GAP, gap));
         }
+
         let progress = match (mode, offset) {
             (SnapshotMode::NoData, _) => None,
             (_, None) if matches!(occasion, Occasion::Recovery { .. }) => {
@@ -98,6 +101,7 @@ impl Reader {
             (_, Some(offset)) => Progress::of(offset),
         };
         database.start(offset, progress.is_some()).await?;
+
         let tables = database.tables().await?;
         if tables.is_empty() {
             tracing::warn!(
@@ -105,6 +109,7 @@ impl Reader {
                 "no table is captured so far; check table.include.list"
             );
         }
+
         let names: Vec<_> = tables.iter().map(ToString::to_string).collect();
         for pattern in settings.tables.include.unmatched(&names) {
             tracing::warn!(
@@ -112,6 +117,7 @@ impl Reader {
                 "`{pattern}` in table.include.list matches no captured table"
             );
         }
+
         Ok(Self {
             snapshot: progress.map(|progress| Snapshot::new(settings, tables, progress)),
             database,
@@ -190,11 +196,13 @@ impl Reader {
         if self.snapshot.is_some() && !self.database.is_before_snapshot() {
             return self.read_snapshot(max_bytes).await;
         }
+
         let deadline = Instant::now() + MAX_WAIT;
         if !self.settings.follows_log() {
             sleep_until(deadline).await;
             return Ok(());
         }
+
         self.database.follow().await?;
         self.review_if_due().await?;
         self.beat().await?;
@@ -203,6 +211,7 @@ impl Reader {
                 .signal(&mut *self.database, &mut self.events, signal)
                 .await?;
         }
+
         let deadline = self
             .heartbeat_at
             .filter(|_| self.snapshot.is_none())
@@ -214,6 +223,7 @@ impl Reader {
             {
                 break;
             }
+
             if self.snapshot.is_none() && self.incremental.wants_chunk() {
                 self.incremental.select_chunk(&mut *self.database).await?;
             }
@@ -223,6 +233,7 @@ impl Reader {
             {
                 break;
             }
+
             let arrived = match self.database.wait().now_or_never() {
                 None if self.events.ready.is_empty() => {
                     let began = Instant::now();
@@ -232,6 +243,7 @@ impl Reader {
                 }
                 arrived => arrived,
             };
+
             let Some(arrived) = arrived else { break };
             arrived?;
             self.silence = Duration::ZERO;
@@ -239,6 +251,7 @@ impl Reader {
             has_changes |= !matches!(entry, Entry::Nothing);
             self.read_entry(entry).await?;
         }
+
         let age = database::now().saturating_sub(self.database.commit_time());
         self.lag = match has_changes {
             true => Some(Duration::from_micros(age.try_into().unwrap_or(0))),
@@ -263,6 +276,7 @@ impl Reader {
             if let Some(snapshot) = &mut self.snapshot {
                 snapshot.advance(successor);
             }
+
             if self
                 .snapshot
                 .take_if(|snapshot| snapshot.is_finished())
@@ -340,10 +354,12 @@ impl Reader {
             Entry::Message { prefix, content } => self.events.message(database, &prefix, &content),
             Entry::SchemaChange { table, ddl } => self.events.schema_change(database, &table, &ddl),
         }
+
         // They were made all the same, so that the events of the transaction are counted.
         if self.database.is_repeated() {
             self.events.ready.truncate(count);
         }
+
         self.database.advance();
         Ok(())
     }
@@ -361,6 +377,7 @@ impl Reader {
             ))
         };
         let table = self.tables.get_mut(&number).ok_or_else(unknown)?;
+
         if before
             .iter()
             .chain(&after)
@@ -368,15 +385,18 @@ impl Reader {
         {
             return Err(unknown());
         }
+
         for (new, old) in after.iter_mut().flatten().zip(before.iter().flatten()) {
             if *new == Raw::Unchanged && matches!(old, Raw::Text(_)) {
                 *new = old.clone();
             }
         }
+
         let before = before.as_ref();
         let after = after.as_ref();
         let count = self.events.ready.len();
         self.bytes += before.into_iter().chain(after).map(size).sum::<usize>();
+
         let is_signal = self.settings.signal_table.as_ref() == Some(table.id());
         // Without a key, nobody could tell that the snapshot's row is the same one.
         let is_in_snapshot = !table.has_key()
@@ -384,6 +404,7 @@ impl Reader {
                 .snapshot
                 .as_ref()
                 .is_some_and(|it| it.will_read(table.id()));
+
         // The row may have been deleted in the gap, and would then stay in the copy for good.
         let is_stale = after.is_some()
             && self.snapshot.as_ref().is_some_and(|it| {
@@ -394,6 +415,7 @@ impl Reader {
         if is_stale && !self.database.is_repeated() {
             self.settings.report.note_skipped_before_gap(table.id());
         }
+
         let is_hidden = is_signal
             && (!self.settings.captures(table.id()) || after.or(before).is_some_and(is_watermark));
         if !is_hidden && !is_in_snapshot && !is_stale {
@@ -407,6 +429,7 @@ impl Reader {
             );
             self.cover_before_failure(count);
         }
+
         if let Some(row) = after
             .filter(|_| is_signal && operation == Operation::Create && !self.database.is_repeated())
         {

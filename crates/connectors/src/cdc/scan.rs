@@ -85,12 +85,14 @@ impl Scan {
         let conditions = [after.as_deref(), condition, table.condition.as_deref()]
             .into_iter()
             .flatten();
+
         for (index, condition) in conditions.enumerate() {
             sql += &format!(
                 " {} ({condition})",
                 if index == 0 { "WHERE" } else { "AND" }
             );
         }
+
         for (index, column) in self.order.iter().enumerate() {
             sql += if index == 0 { " ORDER BY " } else { ", " };
             // The name alone could mean an expression of the result, which has no index.

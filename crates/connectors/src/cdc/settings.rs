@@ -121,6 +121,7 @@ impl Settings {
                 "must be a name of letters, digits, `.`, `_` and `-`",
             ));
         }
+
         let delimiter = config.string("topic.delimiter");
         let heartbeat_prefix = optional(config, "heartbeat.topics.prefix");
         let heartbeat_prefix = heartbeat_prefix
@@ -141,6 +142,7 @@ impl Settings {
                 "database.blacklist",
             ],
         };
+
         let statements = config
             .string("database.initial.statements")
             .replace(";;", "\0");
@@ -165,6 +167,7 @@ impl Settings {
                 exclude: patterns("gtid.source.excludes")?,
             },
         };
+
         let name = config.settings().get("name").cloned().unwrap_or_default();
         Ok(Self {
             flavor,
@@ -294,6 +297,7 @@ impl Settings {
             }
             _ => "value.converter.ignore.default.for.nullables=true",
         };
+
         let (key, value) = setting.split_once('=')?;
         (!given(key).eq_ignore_ascii_case(value)).then_some(setting)
     }
@@ -353,6 +357,7 @@ fn address(config: &Config, flavor: Flavor) -> Address {
                 .map(|millis| ("connectTimeout".to_owned(), millis)),
         );
     }
+
     let port = u16::try_from(config.int("database.port")).unwrap_or_default();
     let hosts = config
         .string("database.hostname")
@@ -402,6 +407,7 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
         },
         ..Modes::default()
     };
+
     if flavor == Flavor::Postgres {
         const KEY: &str = "unavailable.value.placeholder";
         let text = config.string(KEY);
@@ -499,6 +505,7 @@ fn snapshot_queries(config: &Config) -> Result<HashMap<String, String>, Finding>
             format!("must name `{table}`, or its query is not used"),
         ));
     }
+
     let query = |table: &String| {
         let missing = || {
             Finding::new(

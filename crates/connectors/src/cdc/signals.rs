@@ -174,6 +174,7 @@ impl Follower {
         if self.next.is_empty() {
             self.next = self.positions_of_debezium(&Admin::new(&cluster)).await;
         }
+
         loop {
             let mut arrived = Vec::new();
             let read = replay.catch_up(|record| arrived.extend(self.accept(&record)));
@@ -181,6 +182,7 @@ impl Follower {
             for signal in arrived {
                 let _ = self.sender.send(signal).await;
             }
+
             read?;
             // A topic that is shorter than before was created again.
             let known = self.next.len();
@@ -218,6 +220,7 @@ impl Follower {
         if record.offset < *next {
             return None;
         }
+
         *next = record.offset + 1;
         if record.key.as_deref() != Some(prefix.as_bytes()) {
             tracing::info!(
@@ -227,6 +230,7 @@ impl Follower {
             );
             return None;
         }
+
         Some((
             record.at.partition,
             record.offset,

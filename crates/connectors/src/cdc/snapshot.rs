@@ -52,6 +52,7 @@ impl Progress {
         if !runs || is_true("snapshot_completed") || is_true("last_snapshot_record") {
             return None;
         }
+
         let table = list_from_json(offset.get(TABLE)).unwrap_or_default();
         let part = |index: usize| table.get(index).map_or("", String::as_str);
         let finished = offset
@@ -214,6 +215,7 @@ impl Snapshot {
         let Some(open) = &self.open else {
             return Ok((0, Successor::End));
         };
+
         let is_first = open.is_first_row && self.is_first_table;
         let successor = match open.scan.next(database).await? {
             Some(row) => Successor::Row(row),
@@ -222,6 +224,7 @@ impl Snapshot {
                 .await?
                 .map_or(Successor::End, Successor::Table),
         };
+
         let open = self.open.as_mut().expect("it was just read");
         let marker = match successor {
             Successor::End => "last",
@@ -270,6 +273,7 @@ impl Snapshot {
                 connector = self.settings.name,
                 "the snapshot reads the table `{id}`"
             );
+
             let mut scan = Scan::new(Table::new(description, &self.settings)?, flavor);
             let resumed = self
                 .progress
@@ -287,6 +291,7 @@ impl Snapshot {
                 ),
             };
             scan.begin(database, &sql).await?;
+
             if let Some(row) = scan.next(database).await? {
                 return Ok(Some(Box::new(OpenTable {
                     scan,
@@ -294,6 +299,7 @@ impl Snapshot {
                     is_first_row: true,
                 })));
             }
+
             self.is_first_table = false;
             self.finished.insert(&id);
         }

@@ -113,6 +113,7 @@ impl Table {
                 );
                 fields.push(field);
             }
+
             let schema = builder.build().map_err(|error| {
                 Error::new(format!(
                     "table `{id}`: {error}; choose another field.name.adjustment.mode"
@@ -120,6 +121,7 @@ impl Table {
             })?;
             Ok::<_, Error>((fields, schema))
         };
+
         let (key, key_schema) = build(&key_columns(&description, settings), true)?;
         let (fields, row) = build(&value_columns(&description, settings), false)?;
         let row = Arc::new(row.with_name(name("Value")).optional());
@@ -184,6 +186,7 @@ impl Table {
                 ));
             }
         }
+
         let is_lenient = self.settings.on_bad_value != OnFailure::Fail;
         let is_null = |index: &usize| {
             !columns[*index].optional
@@ -197,6 +200,7 @@ impl Table {
             .map(|it| it.column)
             .filter(is_null)
             .collect();
+
         if !nulls.is_empty() {
             let mut description = self.description.clone();
             nulls
@@ -312,6 +316,7 @@ fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
             .collect();
         chosen.extend(new);
     }
+
     if chosen.is_empty() {
         description.primary_key.clone()
     } else {
@@ -327,12 +332,14 @@ fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
             type_name,
             ..
         } = &description.columns[*index];
+
         // MariaDB's log has a hidden column for each unique index on a long text.
         let is_hidden = settings.flavor != Flavor::Postgres && name.starts_with("DB_ROW_HASH_");
         let name = format!("{}.{name}", description.id);
         if is_hidden || !settings.columns.allows(&name) {
             return false;
         }
+
         let is_known = *kind != Kind::Unknown || settings.include_unknown;
         if !is_known {
             tracing::warn!(
@@ -381,6 +388,7 @@ fn field(
         }
         applies
     });
+
     if let Some(mask) = mask {
         schema = mask.mark(schema);
     }
@@ -390,12 +398,14 @@ fn field(
     {
         schema = with_source_type(schema, column);
     }
+
     if let Some(default) = &default {
         schema = schema
             .clone()
             .with_default(default.clone())
             .unwrap_or(schema);
     }
+
     let fallback = default
         .or_else(|| column.kind.value(column.kind.zero(), modes))
         .filter(|_| !column.optional);

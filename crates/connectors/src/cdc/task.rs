@@ -95,6 +95,7 @@ impl Task {
                     (true, Some(_)) => Duration::MAX,
                 };
                 let filled = timeout(left, reader.fill(room.as_usize().min(MAX_POLL_BYTES))).await;
+
                 if filled.ok().transpose()?.is_none() || reader.silence >= limit {
                     self.silence_timeout = MAX_SILENCE_TIMEOUT.min(limit * 2);
                     return Err(Error::retriable(format!(
@@ -102,12 +103,14 @@ impl Task {
                         limit.as_secs()
                     )));
                 }
+
                 check_divergence(&self.settings)?;
                 self.last_contact = Instant::now().checked_sub(reader.silence);
                 *uncovered = reader
                     .snapshot
                     .as_ref()
                     .and_then(|snapshot| snapshot.indivisible_table().cloned());
+
                 if let Some(offset) = reader.offset() {
                     if let Some(last) = reader.events.ready.back_mut() {
                         last.record.offset = Some(offset.clone());
@@ -118,6 +121,7 @@ impl Task {
                 }
             }
         }
+
         self.failures = 0;
         Ok(())
     }
@@ -129,12 +133,14 @@ impl Task {
             (self.generation, self.offset, self.reported, self.committed) =
                 (new_generation(), None, None, None);
         }
+
         reader.generation.clone_from(&self.generation);
         // A new connection does not end the silence, because the server can still refuse its log.
         self.last_contact.get_or_insert_with(Instant::now);
         if let Some(committed) = &self.committed {
             reader.database.confirm(committed);
         }
+
         let is_first_snapshot = self.offset.is_none() && reader.snapshot.is_some();
         self.offset = reader.offset();
         self.phase = if is_first_snapshot
@@ -194,6 +200,7 @@ impl Task {
             Occasion::Reconnect
         });
         self.failures += 1;
+
         match std::mem::replace(&mut self.phase, next) {
             _ if !error.is_retriable() => error,
             // Only a new task aborts the transaction that has the table's first rows.
@@ -306,12 +313,14 @@ impl SourceTask for Task {
                 uncovered.is_none() && reader.events.ready.is_empty()
             }
         };
+
         let is_due = |offset: &&Document| {
             let last = self.reported.as_ref();
             last.is_none_or(|(last, at)| {
                 at.elapsed() >= self.settings.position_interval && last != *offset
             })
         };
+
         let Some(offset) = self
             .offset
             .as_ref()
@@ -321,6 +330,7 @@ impl SourceTask for Task {
         else {
             return SourceOffsets::new();
         };
+
         self.reported = Some((offset.clone(), Instant::now()));
         [(self.settings.partition(), offset)].into()
     }
@@ -351,6 +361,7 @@ impl SourceTask for Task {
                     "true",
                 )?;
             }
+
             Ok(events
                 .ready
                 .into_iter()

@@ -72,6 +72,7 @@ impl Address {
             .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
             .map(|(key, value)| (decode(key), decode(value)))
             .collect_map();
+
         if dialect == Dialect::Sqlite {
             if place.is_empty() {
                 return Err(Error::NoFile);
@@ -87,6 +88,7 @@ impl Address {
                 password: None,
             });
         }
+
         if place
             .rsplit('@')
             .next()
@@ -95,14 +97,17 @@ impl Address {
         {
             return Err(Error::Parameters);
         }
+
         let mut user = parameters.remove("user");
         let mut password = parameters.remove("password");
+
         // Drivers for MySQL have a failover mode before the hosts.
         let (max_hosts, place) = match place.split_once("://").filter(|_| !place.starts_with("//"))
         {
             None => (usize::MAX, place),
             Some((mode, _)) => (hosts_in_mode(dialect, mode)?, &place[mode.len() + 1..]),
         };
+
         let Some(place) = place.strip_prefix("//") else {
             // `jdbc:postgresql:shop` is a database on this machine.
             let hosts = vec![("localhost".to_owned(), port)];
@@ -117,6 +122,7 @@ impl Address {
                 password,
             });
         };
+
         let (hosts, database) = place.split_once('/').unwrap_or((place, ""));
         let hosts = match hosts.rsplit_once('@') {
             Some((login, hosts)) => {
@@ -129,6 +135,7 @@ impl Address {
             }
             None => hosts,
         };
+
         let hosts = hosts
             .split(',')
             .take(max_hosts)
@@ -327,6 +334,7 @@ mod tests {
             Some("me"),
             None,
         );
+
         for text in [
             "jdbc:mariadb:aurora://a/shop",
             "jdbc:postgresql:sequential://a/shop",
@@ -351,6 +359,7 @@ mod tests {
                 .to_string();
             assert!(!error.contains("secret"), "{error}");
         }
+
         let address = Address::parse("jdbc:postgresql://u:secret@h/x?password=secret")
             .expect("it is an address");
         assert!(!format!("{address:?} {address}").contains("secret"));

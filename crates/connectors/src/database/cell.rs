@@ -99,6 +99,7 @@ impl Cell {
                 if sample.contains('T') {
                     text = text.replace(' ', "T");
                 }
+
                 if let Some((_, fraction)) = sample.split_once('.') {
                     let digits = fraction
                         .bytes()

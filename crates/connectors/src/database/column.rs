@@ -186,6 +186,7 @@ impl RowSchema {
                 None => left_out.push(format!("{} ({})", column.name, column.kind)),
             }
         }
+
         let schema = fields.build()?;
         let schema = match name {
             Some(name) => schema.with_name(name),
@@ -211,6 +212,7 @@ impl RowSchema {
                     mismatch,
                 });
             }
+
             let instant = if timestamp {
                 cell.instant(&mapping.zone).map(Cell::Instant)
             } else {
@@ -289,6 +291,7 @@ mod tests {
                 true,
             ),
         ];
+
         let mapping = mapping("none");
         let rows = RowSchema::new(Some("orders"), &columns, &mapping).expect("the names differ");
         assert_eq!(rows.left_out, ["place (point)"]);
@@ -300,6 +303,7 @@ mod tests {
                 .is_optional()
         };
         assert_eq!((field("id"), field("price")), (false, true));
+
         let value = rows.value(
             &[
                 Cell::Integer(1),
@@ -314,6 +318,7 @@ mod tests {
                 [1.into(), Decimal::new(500, 2).into()].into()
             ))
         );
+
         let mismatch = rows
             .value(&[Cell::Text("x".into())], &mapping)
             .map_err(|error| error.to_string());

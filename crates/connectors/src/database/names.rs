@@ -46,6 +46,7 @@ impl TableName {
             Dialect::Mysql => parts.len() > 2,
             Dialect::Sqlite => parts.len() > 2 || !matches!(parts[0].as_str(), "main" | "temp"),
         };
+
         if is_one {
             return Self {
                 catalog: None,
@@ -53,6 +54,7 @@ impl TableName {
                 name: parts.join("."),
             };
         }
+
         let name = parts.pop().unwrap_or_default();
         let mut schema = parts.pop();
         let mut catalog = parts.pop();
@@ -60,6 +62,7 @@ impl TableName {
             // MySQL's databases are catalogs to JDBC.
             (catalog, schema) = (schema, None);
         }
+
         Self {
             catalog,
             schema,
@@ -111,6 +114,7 @@ pub(crate) fn split_list(text: &str) -> Vec<String> {
             .expect("there is always one")
             .push(character);
     }
+
     items
         .iter()
         .map(|item| item.trim().to_owned())
@@ -250,6 +254,7 @@ pub(crate) fn duplicates(tables: &[TableName]) -> Vec<&TableName> {
 pub(crate) fn like(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<char>, Vec<char>) =
         (pattern.chars().collect(), name.chars().collect());
+
     // `fits[i]`: the pattern read so far fits the first `i` characters.
     let mut fits = vec![false; name.len() + 1];
     fits[0] = true;
@@ -314,6 +319,7 @@ mod tests {
         );
         check(Dialect::Sqlite, "shop.users", (None, None, "shop.users"));
         check(Dialect::Sqlite, "main.users", (None, Some("main"), "users"));
+
         let table = TableName::parse(Dialect::Postgres, r#""a.b"."c""d,""#);
         assert_eq!(TableName::parse(Dialect::Postgres, &table.quoted()), table);
         assert_eq!(split_list(r#""a,b"."c", d"#), [r#""a,b"."c""#, "d"]);

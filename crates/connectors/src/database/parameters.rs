@@ -302,6 +302,7 @@ mod tests {
             include_str!("driver/mysql/columns.rs"),
         ]
         .concat();
+
         for (parameters, code) in [
             (POSTGRES, &*postgres),
             (MYSQL, &*mysql),

@@ -15,6 +15,7 @@ impl Address {
             // A statement can open any file, with ATTACH or VACUUM INTO.
             return resources::require_feature("sqlite");
         }
+
         for (host, port) in &self.hosts {
             let address = if host.contains(':') {
                 format!("[{host}]:{port}")
@@ -23,6 +24,7 @@ impl Address {
             };
             resources::require(Resource::Address(address))?;
         }
+
         FILES
             .iter()
             .filter_map(|name| self.parameter(name))

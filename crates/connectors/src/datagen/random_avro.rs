@@ -97,6 +97,7 @@ impl RandomAvro {
         let text = text.trim_start_matches('\u{feff}');
         let avro = Avro::parse(text, [], Style::default()).map_err(|error| error.to_string())?;
         let parsed = schema::ParsedSchema::parse(schema::registry::Format::Avro, text, &[]);
+
         // The canonical text has no comments, which Avro allows and JSON does not.
         let canonical = parsed.map_err(|error| error.to_string())?.canonical_text();
         let json: serde_json::Value =
@@ -104,6 +105,7 @@ impl RandomAvro {
         if json["type"] != "record" || avro.schema().fields().is_none() {
             return Err("the schema must be a record".to_owned());
         }
+
         let nodes = annotations::nodes(&json)?;
         Ok(Self {
             avro,
@@ -161,6 +163,7 @@ pub(super) fn read_file(path: &str) -> Result<String, String> {
             .read_to_string(&mut text)
             .map(|_| text)
     };
+
     match read() {
         Ok(text) if text.len() > MAX_SCHEMA_BYTES => {
             Err(format!("{path} has more than {MAX_SCHEMA_BYTES} bytes"))
@@ -188,6 +191,7 @@ impl Generator<'_> {
                 "a record would have more than {MAX_RECORD_SIZE} bytes or {MAX_DEPTH} levels; lower `length` in the schema"
             ));
         }
+
         let nodes = self.nodes;
         let out = &mut self.out;
         match &nodes[index] {
@@ -240,6 +244,7 @@ impl Generator<'_> {
                 self.recursion -= 1;
             }
         }
+
         self.depth -= 1;
         Ok(())
     }
@@ -257,6 +262,7 @@ impl Generator<'_> {
             0
         };
         let mut seen = std::collections::HashSet::new();
+
         for _ in 0..length {
             let start = self.out.len();
             put_long(1, &mut self.out);
@@ -269,6 +275,7 @@ impl Generator<'_> {
             }
             self.value(values)?;
         }
+
         self.out.push(0);
         Ok(())
     }

@@ -31,6 +31,7 @@ pub(super) fn definition() -> ConfigDef {
             .optional()
             .doc("Pairs `TOPIC:NAME`."),
     ];
+
     let policy = Policy::new()
         .obey(["connection.ssl.*"])
         .without_effect(
@@ -50,6 +51,7 @@ pub(super) fn definition() -> ConfigDef {
             &["none"],
             "documents are routed by their ids; remove it",
         );
+
     let own = keys.into_iter().fold(
         super::definition(&["ignore", "fail", "delete"]),
         |all, key| all.define(key.importance(Low)),
@@ -75,6 +77,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
             "can be `none` only for all topics; set key.ignore=true",
         ));
     }
+
     let usages = [
         ("index", "INDEX"),
         ("index_alias", "ALIAS_INDEX"),
@@ -89,10 +92,12 @@ pub(super) fn task(config: &Config) -> Result<Task> {
         let message = "and `topic.to.existing.resource.mapping` need each other; set both";
         return Err(refusal("existing.resource.type", message));
     }
+
     if let Some((_, usage)) = usage {
         set("external.resource.usage", usage);
         set("topic.to.external.resource.mapping", &mapping.join(","));
     }
+
     for (key, value) in with_prefix(config.settings(), "connection.ssl.") {
         set(&format!("{TLS_PREFIX}ssl.{key}"), &value);
     }

@@ -53,6 +53,7 @@ fn outcome(item: &Value) -> Result<Outcome> {
                 .collect::<String>()
         )
     };
+
     match status {
         200..300 => Ok(Outcome::Written),
         404 if operation == "delete" => Ok(Outcome::Written),

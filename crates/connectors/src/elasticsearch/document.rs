@@ -57,6 +57,7 @@ impl Layout {
                 return Err(refusal(key, message));
             }
         }
+
         let flag = |all, some| TopicFlag(config.boolean(all), config.list(some).to_vec());
         Ok(Self {
             operation: match (is_data_stream, upserts) {
@@ -138,11 +139,13 @@ impl Layout {
         if is_tombstone && (self.ignores_tombstones || deletes_nothing) {
             return Ok(None);
         }
+
         if is_tombstone && !self.deletes {
             return Err(Error::new(
                 "the value is null; set behavior.on.null.values to `delete` or `ignore`",
             ));
         }
+
         let mut target = json!({"_index": index});
         if self.ignores_key.holds(&record.record.topic) && !self.has_generated_ids {
             let topic = if self.has_many_topics {
@@ -165,6 +168,7 @@ impl Layout {
                 target["version_type"] = "external".into();
             }
         }
+
         if is_tombstone {
             return Ok(Some(format!("{{\"delete\":{target}}}\n")));
         }
@@ -217,6 +221,7 @@ impl Layout {
                 }),
             ));
         }
+
         if self.operation == Operation::Update {
             members.retain(|(_, value)| !crate::cdc::is_placeholder(*value));
         }
@@ -250,6 +255,7 @@ fn id(key: &Value) -> Result<String> {
             )));
         }
     };
+
     if !(1..=MAX_ID_BYTES).contains(&id.len()) {
         return Err(Error::new(format!(
             "the key has {} bytes, but an id has 1 to {MAX_ID_BYTES}",

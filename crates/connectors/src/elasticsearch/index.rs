@@ -27,6 +27,7 @@ impl Indexes {
                 "and `external.resource.usage` need each other; set both",
             ));
         }
+
         let key = if are_external {
             "topic.to.external.resource.mapping"
         } else {
@@ -39,6 +40,7 @@ impl Indexes {
                 format!("has `{pair}`, but a pair looks like `TOPIC:NAME`"),
             )),
         };
+
         let kind = endpoint::text(config, "data.stream.type")
             .filter(|it| !it.eq_ignore_ascii_case("none"));
         let data_stream = match (kind, endpoint::text(config, "data.stream.dataset")) {
@@ -69,6 +71,7 @@ impl Indexes {
                 "{MAPPING} does not name the topic {topic}; add it"
             )));
         }
+
         let topic = topic.to_lowercase();
         if let Some((prefix, namespace)) = &self.data_stream {
             let namespace: String = namespace
@@ -78,6 +81,7 @@ impl Indexes {
                 .collect();
             return Ok(format!("{prefix}-{namespace}"));
         }
+
         let name: String = topic.chars().take(MAX_INDEX_NAME).collect();
         Ok(match name.strip_prefix(['-', '_']).unwrap_or(&name) {
             dots @ ("." | "..") => dots.replace('.', "dot"),

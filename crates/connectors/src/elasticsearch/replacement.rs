@@ -94,6 +94,7 @@ impl IndexWatch {
             .map(|uuid| format!("{uuid}:{history}"));
         let is_known = uuids.is_some() || response["error"]["type"] == "index_not_found_exception";
         let mut is_replaced = false;
+
         for index in self
             .by_topic
             .values_mut()
@@ -102,6 +103,7 @@ impl IndexWatch {
             is_replaced |= is_known && index.uuids.is_some() && index.uuids != uuids;
             (index.uuids, index.check_at) = (uuids.clone(), now + CHECK_INTERVAL);
         }
+
         self.by_topic
             .retain(|_, index| index.name != name || index.uuids.is_some());
         is_replaced

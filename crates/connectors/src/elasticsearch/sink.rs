@@ -78,6 +78,7 @@ impl Task {
                 resources::require_server(&url).map(|()| url)
             }
         };
+
         let mut client = endpoint::client(config, TLS_PREFIX, &PROXY)?;
         client.connect_timeout = config.millis("connection.timeout.ms").unwrap_or_default();
         client.timeout = config.millis("read.timeout.ms");
@@ -165,6 +166,7 @@ impl Task {
                 .extract_if(.., |known| known.starts_with(&doubt))
                 .count()
                 > 0;
+
             if !response.status.is_success() && response.status != StatusCode::NOT_FOUND {
                 let warning = format!(
                     "{doubt}, because its settings cannot be read: {}",
@@ -177,6 +179,7 @@ impl Task {
                 self.watch.postpone(&index, Instant::now());
                 continue;
             }
+
             if self
                 .watch
                 .note(&index, &service::body(&response), Instant::now())
@@ -213,6 +216,7 @@ impl Task {
             }
             found = self.send(Method::GET, &mapping_path, String::new()).await?;
         }
+
         let mapping = self.layout.mapping(record);
         // A user who may only write is enough if there is no mapping to set.
         if found.status == StatusCode::FORBIDDEN && mapping.is_none() {
@@ -221,6 +225,7 @@ impl Task {
         if !found.status.is_success() {
             return Err(failure(&format!("show the mapping of {index}"), &found));
         }
+
         let found = service::body(&found);
         if let Some(mapping) = mapping.filter(|_| !origin::has_mapping(&found)) {
             let response = self
@@ -230,6 +235,7 @@ impl Task {
                 return Err(failure(&format!("set the mapping of {index}"), &response));
             }
         }
+
         let topic = &*record.at.topic;
         let topic_id = self
             .topic_ids
@@ -238,6 +244,7 @@ impl Task {
         let Some(topic_id) = topic_id.cloned() else {
             return Ok(None);
         };
+
         if let Some(first) = origin::first_topic_id(&found, topic) {
             let overwrites = self
                 .accepted
@@ -251,6 +258,7 @@ impl Task {
                 overwrites,
             }));
         }
+
         if let Some(claim) = origin::claim(&found, topic, &topic_id) {
             let response = self
                 .send(Method::PUT, &mapping_path, claim.to_string())
@@ -282,10 +290,12 @@ impl Task {
         {
             return Ok(self.layout.action(&key.0, record, known.successor.as_ref()));
         }
+
         // No index is created for a record that is not written.
         if let unwritten @ (Ok(None) | Err(_)) = self.layout.action(&key.0, record, None) {
             return Ok(unwritten);
         }
+
         let successor = self.prepare(&key.0, record).await?;
         let action = self.layout.action(&key.0, record, successor.as_ref());
         self.watch.watch(&key.1, &key.0, Instant::now());
@@ -310,6 +320,7 @@ impl Task {
         else {
             return Ok(());
         };
+
         let message = format!(
             "the index {} refuses offset {offset} of {at}, because its versions are offsets of an earlier topic, of another cluster \
              or of records that Kafka has lost; the sink would go on without versions, and replace those documents",
@@ -354,6 +365,7 @@ impl Task {
                 }
                 _ => return Err(failure("take documents", &response)),
             };
+
             for ((index, _), outcome) in batch.iter().zip(outcomes) {
                 match outcome {
                     Outcome::Written => {}
@@ -369,6 +381,7 @@ impl Task {
             }
             actions = rest;
         }
+
         if let Some(first) = superseded.first() {
             let message = if self.indexes.are_data_streams {
                 "the data stream already has these ids, and skips the records; that is right after a restart, but if keys repeat, \
@@ -445,6 +458,7 @@ impl SinkTask for Task {
                         dropped += self.on_invalid.apply(&mut reply, records, position, error)
                     }
                 }
+
                 if !self.has_seen_placeholder
                     && let Some(field) = self.layout.overwritten_field(record)
                 {
@@ -456,8 +470,10 @@ impl SinkTask for Task {
                     self.show(warning);
                 }
             }
+
             // The ids of new indexes must be known before the next commit.
             self.check_indexes().await?;
+
             // An index may have been deleted.
             dropped += self
                 .write(records, &actions, &mut reply)

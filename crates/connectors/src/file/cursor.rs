@@ -101,6 +101,7 @@ impl Cursor {
             }
             return Ok(Lines::default());
         };
+
         let found = file.metadata()?;
         // A writer goes on with a renamed file until it opens the new one. So this is asked before the old one is read.
         let is_superseded = matches!(host::fs::is_same_file(&file, name.as_ref()), Ok(false))
@@ -134,6 +135,7 @@ impl Cursor {
             (false, false) => State::More,
         };
         self.unread_bytes = Some(found.len().saturating_sub(position + lines.length as u64));
+
         if !lines.texts.is_empty() {
             self.position = position + lines.length as u64;
             self.fingerprint = Some(fingerprint(&file, self.position)?);
@@ -160,6 +162,7 @@ impl Cursor {
         {
             return Ok(self.open.clone());
         }
+
         let named = match File::open(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             opened => Some(opened?),

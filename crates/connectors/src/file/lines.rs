@@ -61,6 +61,7 @@ impl Encoding {
                 (_, unit) => unit[0].into(),
             })
         };
+
         let mut place = from;
         loop {
             match unit(place)? {
@@ -89,6 +90,7 @@ impl Encoding {
                 .collect();
             return text.into();
         }
+
         Text::shared(buffer, line).unwrap_or_else(|| {
             bytes
                 .iter()
@@ -131,6 +133,7 @@ pub(super) fn cut(buffer: Bytes, encoding: Encoding, most: usize, is_end: bool) 
         texts.push(encoding.text(&buffer, length..end));
         length = end + width;
     }
+
     if is_end && texts.len() < most && length < buffer.len() {
         // A single `\r` at the end of the file is the end of its last line.
         let rest = buffer[length..]

@@ -45,6 +45,7 @@ impl Task {
                 .open(path)
                 .map(Arc::new)
         });
+
         let failed =
             |error: std::io::Error| Error::new(format!("cannot open {name}")).because(error);
         self.file = Some(
@@ -92,10 +93,12 @@ impl SinkTask for Task {
             {
                 self.open().await?;
             }
+
             let mut text = String::new();
             for record in records {
                 let _ = writeln!(text, "{}", record.record.value);
             }
+
             // One call writes everything, so tasks that share a file do not mix their lines.
             self.with(move |file| match file {
                 Some(mut file) => file.write_all(text.as_bytes()),

@@ -56,12 +56,14 @@ impl connector::Connector for Connector {
                 "Partition objects should contain the key 'filename'",
             ));
         }
+
         let Some(offset) = offset else { return Ok(()) };
         let Some(position) = offset.get("position") else {
             return Err(Error::new(
                 "Offset objects should either be null or contain the key 'position'",
             ));
         };
+
         match position.as_i64() {
             None => Err(Error::new(
                 "The value for the 'position' key in the offset is expected to be a Long value",
@@ -116,6 +118,7 @@ impl Task {
         if self.is_shown && matches!(self.input, Input::Standard) {
             return Ok(Vec::new());
         }
+
         let room = usize::try_from(room.0).unwrap_or(usize::MAX);
         for _ in 0..MAX_EMPTY_READS {
             let input = self.input.clone();
@@ -286,6 +289,7 @@ mod tests {
         );
         fs::write(&path, "\u{feff}one\ntwo\nthree\n").unwrap();
         assert_eq!(lines(&mut first).await, (vec!["three".to_owned()], 17));
+
         let mut next = task(&path, &[]);
         next.start(
             &[(

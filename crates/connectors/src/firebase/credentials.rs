@@ -42,6 +42,7 @@ impl Session {
             .non_empty_string(PATH)
             .map(resources::require_path)
             .transpose()?;
+
         let (setting, credentials) =
             match (config.non_empty_string(PATH), config.non_empty_secret(JSON)) {
                 (Some(_), Some(_)) => {
@@ -53,6 +54,7 @@ impl Session {
                 (None, Some(text)) => (JSON, Some(Credentials::parse(text))),
                 (path, None) => (PATH, path.map(Credentials::read)),
             };
+
         let credentials = credentials
             .transpose()
             .map_err(|error| refusal(setting, format!("cannot be used: {error}")))?;
@@ -67,6 +69,7 @@ impl Session {
         };
         let usage = google.usage();
         resources::require_cloud(&usage.urls, &usage.files, &usage.roles)?;
+
         let mut session = Self {
             service,
             url,
@@ -76,6 +79,7 @@ impl Session {
             setting,
             login: None,
         };
+
         if session.google.credentials.is_some() || session.url.is_https() {
             session.renew()?;
         }
@@ -102,12 +106,14 @@ impl Session {
                 .request(method.clone(), &self.url, path)
                 .header("Authorization", &authorization);
             let response = service::send(self.service, request.json(body.clone())).await?;
+
             if !matches!(
                 response.status,
                 StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN
             ) {
                 return Ok(response);
             }
+
             if !std::mem::take(&mut may_renew) {
                 let (service, reason) = (self.service, service::describe(&response));
                 let message = format!(

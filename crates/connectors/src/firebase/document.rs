@@ -37,6 +37,7 @@ impl Layout {
             None => names::of_place(record),
         };
         names::check_length(&id, MAX_NAME_BYTES)?;
+
         let collection = self
             .collection
             .replace("${topic}", &self::id(&record.record.topic));
@@ -44,6 +45,7 @@ impl Layout {
         if value.value.is_null() {
             return Ok(serde_json::json!({"delete": name}).to_string());
         }
+
         let members = json::top_members(value)?;
         let mut encoder = Encoder {
             bytes: 0,
@@ -65,6 +67,7 @@ impl Layout {
             json.raw("}}");
             Ok(())
         })?;
+
         if encoder.bytes > MAX_DOCUMENT_BYTES {
             let bytes = encoder.bytes;
             return Err(Error::new(format!(
@@ -140,6 +143,7 @@ impl Encoder {
                 "Firestore allows at most {MAX_DEPTH} levels of maps and arrays"
             )));
         }
+
         if let Some(members) = json::members(view) {
             json.raw(r#"{"mapValue":{"fields":"#);
             self.fields(json, members, depth + 1)?;
@@ -165,6 +169,7 @@ impl Encoder {
         } else {
             return self.scalar(json, view.value);
         }
+
         json.raw("}}");
         Ok(())
     }
@@ -196,6 +201,7 @@ impl Encoder {
             Some(text) => json.string(&text),
             None => json.scalar(value),
         }
+
         json.raw("}");
         Ok(())
     }

@@ -123,6 +123,7 @@ impl Task {
         for write in writes {
             body.extend([",", &write.json]);
         }
+
         let path = format!("{}:commit", path(&self.layout.root));
         let response = self.session.send(Method::POST, &path, body + "]}").await?;
         if response.status.is_success() {
@@ -151,6 +152,7 @@ impl Task {
             tracing::warn!(partition = %at, %error, "cannot read a position document");
             self.warn("a restore of Firestore may go unnoticed; give the account the right to read firestore.positions.collection");
         }
+
         let response = self.commit(at, None, &[]).await?;
         if response.status.is_success() {
             Ok(())
@@ -219,6 +221,7 @@ impl Task {
             if !self.fences.contains_key(at) {
                 self.fence(at).await?;
             }
+
             let count = service::leading(
                 writes.iter().take(max_writes).map(|write| write.json.len()),
                 MAX_COMMIT_BYTES,
@@ -227,6 +230,7 @@ impl Task {
             let response = self
                 .commit(at, Some(records[batch[count - 1].index].offset + 1), batch)
                 .await?;
+
             match service::body(&response)["error"]["status"].as_str() {
                 _ if response.status.is_success() => {
                     (writes, max_writes) = (rest, MAX_WRITES.min(max_writes * 2));
@@ -293,6 +297,7 @@ impl SinkTask for Task {
                     Err(error) => reply.rejected.push((index, error)),
                 }
             }
+
             for writes in by_partition.values() {
                 self.write(records, writes, &mut reply).await?;
             }

@@ -19,6 +19,7 @@ pub(super) fn key_text(key: View<'_>) -> Result<Option<String>> {
         (_, Some(field)) => return key_text(field),
         _ => json::name(key).into_owned(),
     };
+
     if text.is_empty() {
         return Err(Error::new(
             "the key is empty, so it cannot be a name; set another one with ValueToKey",

@@ -79,6 +79,7 @@ impl Task {
                 .session
                 .send(Method::PATCH, &format!("{}print=silent", self.target), body)
                 .await?;
+
             match response.status {
                 status if status.is_success() => max_changes = max_changes.saturating_mul(2),
                 StatusCode::BAD_REQUEST if count > 1 => {

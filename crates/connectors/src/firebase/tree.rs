@@ -46,6 +46,7 @@ impl Change {
         if key.is_none() && value.value.is_null() {
             return Err(Error::new("the record has neither a key nor a value"));
         }
+
         // These names sort in the order of a partition, as those of Firebase's own `push` do.
         let is_child = key.is_none() || mode == Mode::Push && !value.value.is_null();
         let child = is_child.then(|| {
@@ -56,6 +57,7 @@ impl Change {
                 &names::of_place(record)[..8]
             )
         });
+
         let parts: Vec<String> = [Some(escape(&record.record.topic)), key, child]
             .into_iter()
             .flatten()
@@ -63,6 +65,7 @@ impl Change {
         parts
             .iter()
             .try_for_each(|part| names::check_length(part, MAX_KEY_BYTES))?;
+
         let path = parts.join("/");
         let depth = depth + parts.len();
         check(value, depth)?;
@@ -116,6 +119,7 @@ pub(super) fn update<'a>(changes: impl Iterator<Item = &'a Change>) -> (String, 
         {
             break;
         }
+
         let merged = match (nodes.remove(path.as_str()), node.clone()) {
             (
                 Some(Node::Children {
@@ -138,6 +142,7 @@ pub(super) fn update<'a>(changes: impl Iterator<Item = &'a Change>) -> (String, 
         nodes.insert(path, merged);
         count += 1;
     }
+
     let mut paths = BTreeMap::new();
     for (path, node) in nodes {
         match node {
@@ -188,6 +193,7 @@ fn check(view: View<'_>, depth: usize) -> Result<()> {
             "the Realtime Database allows at most {MAX_DEPTH} levels"
         )));
     }
+
     if let Some(length) = view
         .value
         .as_str()
@@ -198,6 +204,7 @@ fn check(view: View<'_>, depth: usize) -> Result<()> {
             "a text has {length} bytes, but the Realtime Database allows {MAX_TEXT_BYTES}"
         )));
     }
+
     for (name, member) in json::members(view).unwrap_or_default() {
         names::check_length(&name, MAX_KEY_BYTES)?;
         if name.is_empty() || name.contains(is_forbidden) {

@@ -83,6 +83,7 @@ pub(super) fn definition() -> ConfigDef {
         .at_least(1)
         .at_most(86_400),
     ];
+
     let mut policy = Policy::new()
         .obey(["http.ssl.*"])
         .without_effect(
@@ -94,6 +95,7 @@ pub(super) fn definition() -> ConfigDef {
             &["false"],
             "name the issuer in `http.ssl.truststore.location` in its place",
         );
+
     for (key, allowed) in [
         ("oauth2.grant.type", &["client_credentials"]),
         ("oauth2.request.grant.type.property", &["grant_type"]),
@@ -106,6 +108,7 @@ pub(super) fn definition() -> ConfigDef {
             "tokens are requested as RFC 6749 says; remove it",
         );
     }
+
     ConfigDef::of([keys, settings::PROXY.keys()].concat())
         .with_policy(policy)
         .with_review(|settings| {
@@ -144,6 +147,7 @@ fn translate(config: &Config) -> Result<Settings> {
             .ok_or_else(missing)
     };
     Target::parse("http.url", config.string("http.url"))?;
+
     let mut headers: Vec<String> = endpoint::secret(config, "http.headers.additional")
         .split_terminator(',')
         .map(str::to_owned)
@@ -154,6 +158,7 @@ fn translate(config: &Config) -> Result<Settings> {
             "has a header that does not look like `NAME:VALUE`",
         ));
     }
+
     headers.extend(
         endpoint::text(config, "http.headers.content.type")
             .map(|kind| format!("Content-Type:{kind}")),
@@ -169,6 +174,7 @@ fn translate(config: &Config) -> Result<Settings> {
             "is set; choose http.authorization.type=static",
         ));
     }
+
     let headers = headers.join(SEPARATOR);
     let timeout = (config.int("http.timeout") * 1000).to_string();
     let exact = |key: &str, default| given.get(key).map_or(default, String::as_str);
@@ -179,6 +185,7 @@ fn translate(config: &Config) -> Result<Settings> {
         ("http.request.timeout.ms", &timeout),
         ("behavior.on.null.values", "fail"),
     ];
+
     if config.boolean("batching.enabled") {
         let defaults = [
             ("batch.max.size", "500"),
@@ -188,6 +195,7 @@ fn translate(config: &Config) -> Result<Settings> {
         ];
         own.extend(defaults.map(|(key, default)| (key, exact(key, default))));
     }
+
     if login("oauth2") {
         Target::parse(
             "oauth2.access.token.url",
@@ -209,10 +217,12 @@ fn translate(config: &Config) -> Result<Settings> {
             ),
         ]);
     }
+
     let same = given
         .iter()
         .filter(|(key, _)| key.starts_with("http.proxy.") || *key == "status.500.max.retries");
     own.extend(same.map(|(key, value)| (key.as_str(), value.as_str())));
+
     let tls = given.iter().filter(|(key, _)| is_of_tls(key));
     let tls = tls.map(|(key, value)| {
         (

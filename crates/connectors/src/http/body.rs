@@ -34,6 +34,7 @@ impl Format {
         if replacements.is_empty() && patterns.len() == 1 {
             replacements.push("");
         }
+
         if patterns.len() != replacements.len() {
             let message = format!(
                 "has {} replacements for {} patterns",
@@ -42,6 +43,7 @@ impl Format {
             );
             return Err(refusal("regex.replacements", message));
         }
+
         let replacement = |(pattern, replacement): (&str, &str)| match Pattern::new(pattern) {
             Ok(pattern) => Ok((pattern, replacement.to_owned())),
             Err(error) => Err(refusal(
@@ -90,6 +92,7 @@ impl Format {
             }
             Ok(())
         };
+
         let part = match as_is.filter(|bytes| !self.is_json || is_json(bytes)) {
             Some(bytes) => bytes.to_vec(),
             None => json::text(|out| json::write(out, record.value.view(), &scalar))?.into_bytes(),
@@ -97,6 +100,7 @@ impl Format {
         if self.replacements.is_empty() {
             return Ok(part);
         }
+
         let mut text = String::from_utf8(part)
             .map_err(|_| Error::new("the value is no text, so regex.patterns cannot apply"))?;
         for (pattern, replacement) in &self.replacements {

@@ -40,6 +40,7 @@ impl Login {
             };
             endpoint::text(config, key).ok_or_else(missing)
         };
+
         if choice::is(config, "auth.type", "BEARER") {
             let missing = || refusal("bearer.token", "is missing, but auth.type is BEARER");
             return Ok(Self::Fixed(format!(
@@ -49,6 +50,7 @@ impl Login {
                     .ok_or_else(missing)?
             )));
         }
+
         if choice::is(config, "auth.type", "BASIC") {
             let password = endpoint::secret(config, "connection.password");
             return Ok(Self::Fixed(endpoint::basic(
@@ -56,6 +58,7 @@ impl Login {
                 password,
             )));
         }
+
         if choice::is(config, "auth.type", "NONE") {
             return match ["connection.user", "oauth2.token.url"]
                 .into_iter()
@@ -68,6 +71,7 @@ impl Login {
                 None => Ok(Self::None),
             };
         }
+
         let id = required("oauth2.client.id")?;
         let secret = endpoint::secret(config, "oauth2.client.secret");
         let is_in_header = choice::is(config, mode_key, "header");

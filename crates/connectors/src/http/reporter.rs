@@ -34,6 +34,7 @@ impl Reporter {
                 .unwrap_or_default(),
         };
         settings.extend(config.with_prefix("reporter.producer."));
+
         let result_topic = topic("reporter.result.topic.name");
         let error_topic = topic("reporter.error.topic.name");
         let topics = result_topic
@@ -73,6 +74,7 @@ impl Reporter {
         let (Some(topic), Some(producer)) = (topic, &self.producer) else {
             return Ok(());
         };
+
         let headers = [
             ("input_record_topic", record.at.topic.to_string()),
             ("input_record_partition", record.at.partition.to_string()),
@@ -83,6 +85,7 @@ impl Reporter {
             ),
             ("status_code", response.status.as_u16().to_string()),
         ];
+
         let headers = headers.each_ref().map(|(key, value)| Header {
             key: key.as_bytes(),
             value: Some(value.as_bytes()),

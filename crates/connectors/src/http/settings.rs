@@ -139,6 +139,7 @@ pub(super) fn definition() -> ConfigDef {
         .at_least(1)
         .importance(Low),
     ];
+
     let policy = Policy::new()
         .obey(["https.*", "reporter.producer.*"])
         .without_effect(["confluent.license", "confluent.topic", "confluent.topic.*"], "no licence is needed")

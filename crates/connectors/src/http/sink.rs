@@ -75,6 +75,7 @@ impl Task {
             ["headers", "sensitive.headers"],
             config.string("header.separator"),
         )?);
+
         let method = [Method::PUT, Method::PATCH]
             .into_iter()
             .find(|it| choice::is(config, "request.method", it.as_str()));
@@ -85,6 +86,7 @@ impl Task {
                 "must begin with `https://`, since ssl.enabled is true",
             ));
         }
+
         let skips = !choice::is(config, "behavior.on.error", "fail");
         Ok(Self {
             settings: config.settings().clone(),
@@ -123,6 +125,7 @@ impl Task {
                 body: self.format.part(record)?,
             });
         }
+
         match self.on_tombstone.as_str() {
             "delete" => {
                 return Ok(Part::Delete {
@@ -158,6 +161,7 @@ impl Task {
                 _ => break,
             }
         }
+
         (
             self.format
                 .body(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>()),
@@ -193,6 +197,7 @@ impl Task {
             if let Some(authorization) = self.login.authorization(&self.client).await? {
                 request = request.header("Authorization", &authorization);
             }
+
             let response = service::attempt("the service", request).await?;
             if response.status == StatusCode::INTERNAL_SERVER_ERROR {
                 self.batch.failures = self.batch.failures.saturating_add(1);
@@ -200,6 +205,7 @@ impl Task {
                     return Ok(response);
                 }
             }
+
             let response = service::unless_outage("the service", response)?;
             if response.status != StatusCode::UNAUTHORIZED || !may_renew || !self.login.renew() {
                 return Ok(response);
@@ -243,12 +249,14 @@ impl Task {
                 return Ok(());
             }
         };
+
         let response = self
             .send(&method, &path, body.into(), &next[..count])
             .await?;
         let is_gone = method == Method::DELETE
             && response.status == StatusCode::NOT_FOUND
             && self.target.has_key();
+
         if !response.status.is_success() && !is_gone {
             let error = Error::new(format!(
                 "the service refuses the request: {}",
@@ -265,6 +273,7 @@ impl Task {
                 self.on_error
                     .apply(&mut self.batch.reply, records, index, error);
         }
+
         self.batch.done += count;
         self.batch.failures = 0;
         self.blamed = if response.status.is_server_error() {
@@ -308,11 +317,13 @@ impl SinkTask for Task {
                     ..BatchState::default()
                 };
             }
+
             self.reporter.connect().await?;
             let mut max_records = self.max_records;
             while self.batch.done < records.len() {
                 self.step(records, &mut max_records).await?;
             }
+
             self.reporter.flush().await?;
             Ok(std::mem::take(&mut self.batch).reply)
         })

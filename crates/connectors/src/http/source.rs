@@ -94,6 +94,7 @@ impl Task {
             }
             names.push(String::new());
         }
+
         let entity = |name: String| Entity {
             partition: document([("entity", name.as_str().into())]).into(),
             name,
@@ -149,16 +150,19 @@ impl Task {
                 following = Some((number, self.page(&response)?));
             }
         }
+
         let response = self.service.send(name, &position.offset).await?;
         self.last_contact = Some(Instant::now());
         let mut page = self.page(&response)?;
         if let Some((number, following)) = following {
             page.link(number, &following);
         }
+
         // The check comes second, so that it also covers this page.
         let Some(earlier) = self.check_history(index, &page).await? else {
             return self.enqueue(index, page, response.body.len());
         };
+
         self.positions
             .insert(self.entities[index].partition.clone(), earlier.to_offset());
         self.entities[index].position = earlier;
@@ -177,6 +181,7 @@ impl Task {
         let Some(last) = entity.position.last.as_ref().filter(|_| is_due) else {
             return Ok(None);
         };
+
         let mut earlier = None;
         if last.request != entity.position.offset {
             let response = self.service.send(&entity.name, &last.request).await;
@@ -194,6 +199,7 @@ impl Task {
                 }
             }
         }
+
         match self
             .paging
             .history(&entity.position, last, earlier.as_ref().unwrap_or(page))?
@@ -230,17 +236,20 @@ impl Task {
             self.positions
                 .insert(entity.partition.clone(), batch.end.to_offset());
         }
+
         (entity.position, entity.due, entity.notice) =
             (batch.end, Instant::now() + pause, batch.notice);
         if let Some(warning) = batch.warning {
             entity.warn(warning);
         }
+
         let topic = self
             .config
             .string("topic.name.pattern")
             .replace(ENTITY, &entity.name);
         let has_schema = choice::is(&self.config, "mainstem.value.type", "struct");
         entity.schemas.learn(&batch.items);
+
         for (number, value) in (1..).zip(batch.items) {
             let value = if has_schema {
                 entity.schemas.apply(value)
@@ -288,6 +297,7 @@ impl SourceTask for Task {
                     .due
                     .saturating_duration_since(Instant::now());
                 tokio::time::sleep(wait.min(MAX_WAIT)).await;
+
                 if wait <= MAX_WAIT
                     && let Err(error) = self.read(next).await
                 {
@@ -298,6 +308,7 @@ impl SourceTask for Task {
                     return Err(error);
                 }
             }
+
             let count = crate::service::leading(
                 self.queue.iter().map(|(_, bytes)| *bytes),
                 room.as_usize(),
@@ -339,6 +350,7 @@ impl SourceTask for Task {
                     .map(|text| format!("{}, {text}", entity.place())),
             );
         }
+
         progress.warnings.dedup();
         progress
     }

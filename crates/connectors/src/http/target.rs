@@ -24,6 +24,7 @@ impl Target {
                 "has a placeholder in its host; only the path and the query can",
             ));
         }
+
         let server =
             Url::parse(server).map_err(|error| refusal(key, format!("is no URL: {error}")))?;
         resources::require_server(&server)?;

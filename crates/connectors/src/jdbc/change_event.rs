@@ -77,6 +77,7 @@ pub(crate) fn meaning(field: View<'_>, column: &Column, target: Target<'_>) -> O
     if name.is_none() && !is_event && !matches!(field.value, Value::Array(_)) {
         return None;
     }
+
     Some(
         match (name.unwrap_or_default(), field.value, &column.kind) {
             (_, Value::Array(items), Kind::Other(kind))

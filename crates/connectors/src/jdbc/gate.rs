@@ -142,15 +142,18 @@ impl Gate {
             waiting.transactions.add_later(open);
             waiting.is_complete = waiting.until <= now;
         }
+
         waiting.transactions.keep_open(open);
         if waiting.transactions.is_empty() && waiting.until <= now {
             let newest = waiting.newest.clone();
             self.waiting = None;
             return Next::Read(newest);
         }
+
         if waiting.transactions.is_empty() {
             return Next::Wait(waiting.until);
         }
+
         // Most transactions end at once; a long one is not asked for all the time.
         let step = ((now - waiting.since) / 4).clamp(STEP, MAX_STEP);
         Next::Wait((now + step).max(waiting.until))
@@ -265,6 +268,7 @@ mod tests {
                 Transactions::Numbered(at_first),
                 Duration::ZERO,
             );
+
             let reads = |(ms, open): &&(u64, Range<i64>)| {
                 let open = Transactions::Numbered(open.clone());
                 gate.next(start + Duration::from_millis(*ms), &open) == Next::Read(Cell::Integer(6))
@@ -281,12 +285,14 @@ mod tests {
             &[(0, 7..9), (1000, 7..9), (2000, 8..12), (3000, 9..12)],
             Some(3000),
         );
+
         // One that showed itself during the delay counts, and later ones do not.
         check(
             7..7,
             &[(0, 7..7), (1000, 7..8), (2000, 7..9), (3000, 8..9)],
             Some(3000),
         );
+
         let mut gate = Gate::default();
         gate.look(
             start,
@@ -294,6 +300,7 @@ mod tests {
             Transactions::Numbered(7..9),
             Duration::ZERO,
         );
+
         let promoted = gate.next(start + Duration::from_secs(1), &open(&["3/7"]));
         assert_eq!(promoted, Next::Read(Cell::Integer(6)));
     }
@@ -312,6 +319,7 @@ mod tests {
             [wait(0), wait(2_000), wait(60_000)],
             [50, 500, 1_000].map(Duration::from_millis)
         );
+
         let held_back = gate
             .held_back(start + Duration::from_secs(9))
             .map(|(time, _)| time);

@@ -49,6 +49,7 @@ impl Group {
         let mut last_places = HashMap::with_capacity(self.rows.len());
         let mut lengths = Vec::new();
         let mut start = 0;
+
         for (place, row) in self.rows.iter().enumerate() {
             if last_places
                 .insert(self.key(row), place)
@@ -57,6 +58,7 @@ impl Group {
                 lengths.push(place - std::mem::replace(&mut start, place));
             }
         }
+
         lengths.push(self.rows.len() - start);
         lengths
     }

@@ -202,6 +202,7 @@ impl Rules {
                 .replace("${topic}", &topic.replace('.', "_")),
             None => self.table_format.replace("${topic}", topic),
         };
+
         if self.normalize {
             name = name
                 .chars()
@@ -215,11 +216,13 @@ impl Rules {
                 })
                 .collect();
         }
+
         if name.is_empty() {
             return Err(Reason::Record(
                 "table.name.format makes an empty name".to_owned(),
             ));
         }
+
         let mut table = TableName::parse(self.dialect, &name);
         if self.folds_case {
             let parts = table
@@ -231,6 +234,7 @@ impl Rules {
                 .filter(|part| is_simple(part))
                 .for_each(|part| part.make_ascii_lowercase());
         }
+
         // PostgreSQL reaches no other database, so what is before the schema belongs to the name, too.
         let is_elsewhere = self.dialect == Dialect::Postgres
             && !self.database.is_empty()
@@ -238,6 +242,7 @@ impl Rules {
                 .catalog
                 .as_ref()
                 .is_some_and(|catalog| *catalog != self.database);
+
         if is_elsewhere {
             return Ok(TableName {
                 catalog: None,
@@ -345,6 +350,7 @@ impl Rules {
             keys,
             others,
         };
+
         if operation == Some(Operation::Truncate) {
             let advice = "the record is a truncate event; use Debezium's sink class with truncate.enabled=true";
             return self
@@ -352,6 +358,7 @@ impl Rules {
                 .then(|| row(Change::Delete, Vec::new(), Vec::new()))
                 .ok_or_else(|| refuse(advice));
         }
+
         if value.value.is_null() || operation == Some(Operation::Delete) {
             return match (self.delete, self.key_mode) {
                 (true, KeyMode::RecordKey) => {
@@ -371,6 +378,7 @@ impl Rules {
                 )),
             };
         }
+
         // In a change event, a null is what the source has.
         let mut others = event.map_or_else(
             || self.fields_of_value(value),
@@ -397,18 +405,21 @@ impl Rules {
             KeyMode::RecordKey => self.keys_of_record(key)?,
             KeyMode::RecordValue => self.chosen(&others, "value")?,
         };
+
         let is_chosen =
             !(self.fields.is_empty() && self.included.is_empty() && self.excluded.is_empty());
         others.retain(|field| {
             (!is_chosen || self.is_written(&record.record.topic, field.name))
                 && keys.iter().all(|key| key.name != field.name)
         });
+
         let is_unchanged = |field: &mut FieldValue<'_>| is_placeholder(field.value);
         let unchanged = if is_event {
             others.extract_if(.., is_unchanged).collect()
         } else {
             Vec::new()
         };
+
         if let Some(field) = unchanged.first().filter(|_| {
             operation == Some(Operation::Create) && self.insert_mode != InsertMode::Insert
         }) {
@@ -417,6 +428,7 @@ impl Rules {
                 field.name
             )));
         }
+
         let change = match self.insert_mode {
             // The row is there, and keeps the values that the event lacks.
             InsertMode::Upsert
@@ -429,6 +441,7 @@ impl Rules {
             InsertMode::Upsert => Change::Upsert,
             InsertMode::Update => Change::Update,
         };
+
         if keys.is_empty() && others.is_empty() || others.is_empty() && change == Change::Update {
             return Err(refuse("the record has no fields to write"));
         }
@@ -442,6 +455,7 @@ impl Rules {
         ) {
             return Ok(vec![FieldValue { name, value }]);
         }
+
         let mut fields = fields(value, "value")?;
         for field in fields
             .iter_mut()
@@ -554,6 +568,7 @@ impl<'a> Row<'a> {
     ) -> Result<(Option<Shape>, Vec<Cell>), Reason> {
         let table = table.ok_or_else(|| Reason::NoTable(self.table.clone()))?;
         let fields = || self.keys.iter().chain(&self.others);
+
         // Fields mostly have the order of the columns, so a wide table needs no search for each of them.
         let mut rest = table.columns.iter();
         let mut columns = Vec::with_capacity(self.keys.len() + self.others.len());
@@ -569,12 +584,14 @@ impl<'a> Row<'a> {
                 None => missing.push(field.name.to_owned()),
             }
         }
+
         if !missing.is_empty() {
             return Err(Reason::NoColumns {
                 table: self.table.clone(),
                 missing,
             });
         }
+
         let (keys, others) = columns.split_at(self.keys.len());
         let same_names = |names: &[String], columns: &[&Column]| {
             names.iter().eq(columns.iter().map(|column| &column.name))
@@ -591,6 +608,7 @@ impl<'a> Row<'a> {
                 .map(|column| column.name.clone())
                 .collect::<Vec<_>>()
         };
+
         if !same && self.change == Change::Upsert && !table.is_unique(&names(keys)) {
             let keys = list(&names(keys));
             return Err(Reason::Table(format!(
@@ -599,6 +617,7 @@ impl<'a> Row<'a> {
                 self.table
             )));
         }
+
         let target = Target {
             table,
             dialect: self.rules.dialect,
@@ -620,6 +639,7 @@ impl<'a> Row<'a> {
             cell.and_then(|cell| keep_digits(cell, column, self.rules.dialect))
                 .map_err(|mismatch| Reason::Record(format!("field `{}`: {mismatch}", field.name)))
         };
+
         let mut parameters = Vec::with_capacity(columns.len());
         for pair in fields().zip(&columns) {
             parameters.push(cell(pair)?);
@@ -627,6 +647,7 @@ impl<'a> Row<'a> {
         if self.change == Change::Update {
             parameters.rotate_left(keys.len());
         }
+
         let shape = || {
             let keys = names(keys);
             let others = names(others);

@@ -116,6 +116,7 @@ pub(crate) fn check(partition: &Document, offset: Option<&Document>) -> Result<(
     {
         return Err(r#"a partition of this connector is {"protocol":"1","table":"SCHEMA.TABLE"} or {"query":"query"}"#.to_owned());
     }
+
     let known = [
         "incrementing",
         "timestamp",
@@ -127,6 +128,7 @@ pub(crate) fn check(partition: &Document, offset: Option<&Document>) -> Result<(
         .flatten()
         .filter(|(key, _)| *key != super::witness::KEY)
         .find(|(key, value)| !known.contains(&key.as_str()) || !value.is_i64());
+
     match wrong {
         Some((key, value)) => Err(format!(
             "`{key}`: {value} is not one of the integers {}",
@@ -200,6 +202,7 @@ mod tests {
             timestamp: None,
             is_session_time: false,
         };
+
         for name in [
             r#"{"protocol":"1","table":"public.users"}"#,
             r#"{"protocol":"1","table":"shop.public.users"}"#,
@@ -214,6 +217,7 @@ mod tests {
                 "{name}"
             );
         }
+
         let (partition, position) = find(partitions_of_table(&table), &SourceOffsets::new());
         assert_eq!(
             (json(&partition).as_str(), position),
@@ -222,6 +226,7 @@ mod tests {
                 Position::default()
             )
         );
+
         let mysql = TableName::parse(Dialect::Mysql, "shop.users");
         assert_eq!(
             json(&partitions_of_table(&mysql)[0]),

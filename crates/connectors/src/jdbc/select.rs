@@ -71,6 +71,7 @@ impl Order {
                 );
             }
         };
+
         let can_be_null = match &named {
             Some((name, true)) => Some(name),
             _ if timestamps.iter().all(|(_, optional)| *optional) => {
@@ -78,11 +79,13 @@ impl Order {
             }
             _ => None,
         };
+
         if let Some(name) = can_be_null.filter(|_| validate_non_null) {
             return Err(format!(
                 "has rows that would be missed if `{name}` is null; declare the column NOT NULL, or set validate.non.null=false"
             ));
         }
+
         Ok(Self {
             timestamps: timestamps.into_iter().map(|(name, _)| name).collect(),
             incrementing: named.map(|(name, _)| name),
@@ -103,6 +106,7 @@ impl Order {
                 ),
             ))
         };
+
         let times = self.timestamps.iter().filter_map(|name| {
             let fits = |kind: &Kind| matches!(kind, Kind::Timestamp { .. } | Kind::Date);
             mismatch("timestamp.column.name", name, "times", fits)
@@ -191,12 +195,14 @@ impl Select {
                 parameters: builder.parameters,
             };
         }
+
         let mut order = column;
         if !self.order.timestamps.is_empty()
             && let Some(id) = &self.order.incrementing
         {
             order = format!("{order}, {}", self.quoting.identifier(id));
         }
+
         let sql = format!(
             "SELECT * FROM {}{} ORDER BY {order}",
             self.from(),
@@ -215,6 +221,7 @@ impl Select {
         let column = self.leading_column();
         self.after(&mut builder, last);
         builder.add(|place| format!("{column} <= {place}"), newest);
+
         let from = self.from();
         let conditions = builder.conditions();
         let suffix = without_end(&self.suffix);
@@ -251,6 +258,7 @@ impl Select {
             .incrementing
             .as_ref()
             .map(|id| self.quoting.identifier(id));
+
         match (&last.timestamp, &last.incrementing, id) {
             (Some(time), Some(number), Some(id)) if !self.order.timestamps.is_empty() => {
                 builder.add(|place| format!("{column} >= {place}"), time.clone());
@@ -412,6 +420,7 @@ mod tests {
             r#"SELECT MAX("id") FROM "public"."users" WHERE "id" > $1"#,
             r#"SELECT * FROM "public"."users" WHERE "id" > $1 AND "id" <= $2 ORDER BY "id""#,
         );
+
         let limited = by_id.newest(&Last::default(), Some(Cell::Integer(9))).sql;
         assert_eq!(
             limited,
@@ -449,6 +458,7 @@ mod tests {
             generated: generated.map(str::to_owned),
             ..Table::default()
         };
+
         let check =
             |timestamps: &[&str], id: Option<&str>, generated, expected: Result<&str, &str>| {
                 let order = select(Dialect::Postgres, timestamps, id).order;

@@ -65,6 +65,7 @@ impl SinkConnector {
         let mut database =
             driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
         let mut findings = Vec::new();
+
         // Transformations can change the topic, and so the table.
         let topics = self
             .written
@@ -124,6 +125,7 @@ impl Connector for SinkConnector {
         let Ok(table) = rules.table(&record.record.topic) else {
             return Vec::new();
         };
+
         let event = rules.event(record, None);
         // Without the table, it is not known whether an event is stored whole.
         let fits =
@@ -131,6 +133,7 @@ impl Connector for SinkConnector {
         let (Err(reason), false) = (rules.row(&table, record, event, &place), fits) else {
             return Vec::new();
         };
+
         let key = if rules.key_mode == KeyMode::None {
             "topics"
         } else {
@@ -259,12 +262,14 @@ impl Task {
         let Some(row) = StoredRow::new(self.settings.access.quoting, shape, parameters) else {
             return Ok(());
         };
+
         let has_text: Vec<_> = shape
             .others
             .iter()
             .map(|name| table.column(name).is_some_and(|it| it.kind == Kind::String))
             .collect();
         let comparison = row.compare(database, &has_text).await?;
+
         if comparison == Comparison::Different {
             let problem = format!(
                 "`{}` has other values for the offset {} of {}, as from a topic that was created again or from another cluster",
@@ -277,6 +282,7 @@ impl Task {
             }
             self.warn(format!("{problem}; such rows are replaced"));
         }
+
         self.comparisons.insert(
             record.at.clone(),
             if comparison == Comparison::Equal {
@@ -299,12 +305,14 @@ impl Task {
                 .is_none_or(|next| record.offset >= *next)
         };
         let new: Vec<&SinkRecord> = records.iter().filter(is_new).collect();
+
         for batch in new.chunks(self.settings.batch_rows) {
             self.write_batch(&mut *database, batch).await?;
             if self.ends_here() {
                 break;
             }
         }
+
         self.database = Some(database);
         self.written.clear();
         let mut rejected = Vec::new();
@@ -314,6 +322,7 @@ impl Task {
                 rejected.extend(refused.map(|error| (index, error)));
             }
         }
+
         Ok(SinkReply {
             rejected,
             ..SinkReply::default()
@@ -343,19 +352,23 @@ impl Task {
                 parts.push(part);
                 continue;
             }
+
             let mut tables: Vec<_> = tables
                 .iter()
                 .filter_map(|name| self.tables.get_key_value(name))
                 .collect();
+
             // What a failed attempt has written would stay, and be written again.
             if part.len() > 1 && tables.iter().any(|(_, table)| table.cannot_roll_back) {
                 parts.extend(part.chunks(1).rev());
                 continue;
             }
+
             tables.retain(|(name, _)| compared.insert((*name).clone()));
             if self.settings.reduces_upserts {
                 groups.iter_mut().for_each(Group::keep_last);
             }
+
             let last_row = groups.last().and_then(|group| {
                 // Without an index, the lookup would read the whole table.
                 self.tables
@@ -367,6 +380,7 @@ impl Task {
                     group.rows.last()?,
                 )
             });
+
             let writes = statements(
                 groups,
                 self.settings.access.quoting,
@@ -434,6 +448,7 @@ impl Task {
             if self.ends_here() {
                 break;
             }
+
             let last = part.chunk_by(|a, b| a.at == b.at).filter_map(<[_]>::last);
             self.written
                 .extend(last.map(|record| (record.at.clone(), record.offset + 1)));
@@ -476,6 +491,7 @@ impl Task {
                         .map_err(|reason| Failure::Settings(reason.to_string()))?,
                 ),
             };
+
             let coordinates = Coordinates::new(record, rules.key_mode);
             let value = record.record.value.view();
             let is_event = ChangeEvent::of(value).is_some();
@@ -487,6 +503,7 @@ impl Task {
                         .map(|found| (table.clone(), found)),
                 );
             }
+
             let event = if is_event {
                 rules.event(record, self.tables.get(table))
             } else {
@@ -501,6 +518,7 @@ impl Task {
                 }
                 continue;
             }
+
             let fitted = match rules.row(table, record, event, &coordinates) {
                 // A table that the sink has yet to create has no rows. The key of a delete does not say which columns it needs.
                 Ok(row)
@@ -516,6 +534,7 @@ impl Task {
                 }
                 Err(reason) => Err(reason),
             };
+
             match fitted {
                 Ok((shape, parameters)) => {
                     if rules.key_mode == KeyMode::Kafka
@@ -529,10 +548,12 @@ impl Task {
                 }
                 Err(reason) => refused.push((*record, reason.to_string())),
             }
+
             if !self.is_tolerant && !refused.is_empty() {
                 break;
             }
         }
+
         Ok(Plan {
             groups,
             tables: names.into_values().collect_set(),
@@ -556,16 +577,19 @@ impl Task {
         ) {
             return Ok(fitted);
         }
+
         // What is known of the table may be old.
         let mut table = database.describe(row.table).await?;
         self.has_changed |= self
             .tables
             .get(row.table)
             .is_some_and(|known| Some(known) != table.as_ref());
+
         let fitted = row.fit(table.as_ref(), zone, last);
         if matches!(fitted, Err(Reason::NoTable(_) | Reason::NoColumns { .. })) {
             table = self.define(database, row, table).await?;
         }
+
         self.tables.remove(row.table);
         self.tables
             .extend(table.map(|table| (row.table.clone(), table)));
@@ -596,6 +620,7 @@ impl Task {
         if !allowed {
             return Ok(table);
         }
+
         let Some(columns) = row.columns() else {
             return Err(Failure::Settings(format!(
                 "table `{}` cannot be {}, as the records have no schema that tells the types; do it by hand, or use a converter \
@@ -608,6 +633,7 @@ impl Task {
                 },
             )));
         };
+
         let quoting = self.settings.access.quoting;
         let refused = |error: super::write::NoType| Failure::Settings(error.to_string());
         let statements = match &table {
@@ -622,11 +648,13 @@ impl Task {
                     .collect::<Result<_, _>>()?
             }
         };
+
         let mut failure = None;
         for sql in statements {
             tracing::info!("{sql}");
             failure = database.define(&sql).await.err().or(failure);
         }
+
         // Another task may have done it at the same time.
         let changed = database.describe(row.table).await?;
         match failure {
@@ -682,12 +710,14 @@ impl SinkTask for Task {
             }
             let was_idle = self.database.is_some();
             let mut written = self.write(records).await;
+
             // Servers and firewalls close idle connections. That costs no attempt.
             if was_idle
                 && matches!(&written, Err(Failure::Database(error)) if error.class == ErrorClass::Unavailable)
             {
                 written = self.write(records).await;
             }
+
             let error = match written {
                 Ok(reply) => {
                     self.failures = 0;
@@ -696,6 +726,7 @@ impl SinkTask for Task {
                 Err(Failure::Settings(message)) => return Err(Error::new(message)),
                 Err(Failure::Database(error)) => error,
             };
+
             if !error.is_retriable() {
                 return Err(explain(error));
             }
@@ -706,6 +737,7 @@ impl SinkTask for Task {
                     "{error}; gave up after {attempts} attempts (max.retries)"
                 )));
             }
+
             self.pause = Some(Instant::now() + self.settings.retry_backoff);
             Err(explain(error))
         })

@@ -120,6 +120,7 @@ impl Task {
         if let Some((_, until)) = self.outage.as_ref().filter(|(_, until)| *until > now) {
             return Ok(*until);
         }
+
         // A response is read to its end before the connection does anything else.
         let reading = self.readers.iter().position(Reader::is_reading);
         let next = || (0..self.readers.len()).min_by_key(|&index| self.readers[index].due);
@@ -129,6 +130,7 @@ impl Task {
         if reading.is_none() && self.readers[index].due > now {
             return Ok(self.readers[index].due);
         }
+
         let was_idle = reading.is_none() && self.database.is_some();
         let database = match &mut self.database {
             Some(database) => &mut **database,
@@ -137,6 +139,7 @@ impl Task {
                 Err(error) => return self.lost(error),
             },
         };
+
         let reader = &mut self.readers[index];
         let mut outcome = if reading.is_none() {
             reader.open(database, &self.settings).await
@@ -146,6 +149,7 @@ impl Task {
         if outcome.is_ok() {
             outcome = reader.take(&self.settings, room, &mut self.ready).await;
         }
+
         let (reason, is_permanent) = match outcome {
             Ok(()) | Err(Stop::Later) => {
                 (self.failures, self.outage, self.last_contact) = (0, None, Some(Instant::now()));
@@ -170,12 +174,14 @@ impl Task {
         };
         reader.failed(reason, is_permanent, &self.settings);
         (self.database, self.outage) = (None, None);
+
         let is_stuck = |reader: &Reader| {
             reader
                 .retry
                 .as_ref()
                 .is_some_and(|retry| retry.is_permanent)
         };
+
         match &self.readers[index] {
             Reader {
                 name,
@@ -260,6 +266,7 @@ impl SourceTask for Task {
                     self.failure = step.err();
                     return Ok(std::mem::take(&mut self.ready));
                 }
+
                 let due = step?.min(begun + MAX_WAIT);
                 if self.is_at_end() {
                     return Ok(Vec::new());
@@ -302,12 +309,14 @@ impl SourceTask for Task {
                 .await
                 .map_err(explain)?;
             let mut examples = Vec::new();
+
             for Reader { rows, topic, .. } in readers {
                 let select = select(settings, rows.clone(), Order::default());
                 // The status names a table that cannot be read.
                 let Ok(mut stream) = database.read(&select.columns()).await else {
                     continue;
                 };
+
                 stream.next().await.map_err(explain)?;
                 let wrong = |error: &dyn std::fmt::Display| Error::new(error.to_string());
                 let schema = RowSchema::new(rows.schema_name(), &stream.columns, &settings.mapping);

@@ -31,6 +31,7 @@ pub(super) fn statements(
             in_steps(&steps, &group.rows, &mut writes);
             continue;
         }
+
         let runs = if quoting.dialect == Dialect::Postgres {
             group.runs()
         } else {
@@ -41,6 +42,7 @@ pub(super) fn statements(
         let arrays = tables.and_then(|tables| element_types(shape, tables));
         let arrays = arrays.map(|arrays| (shape.array_statement(quoting, &arrays), arrays));
         let single = shape.statement(quoting, 1);
+
         for &length in &runs {
             let run = rows.by_ref().take(length);
             match &arrays {

@@ -37,6 +37,7 @@ impl StoredRow {
         if key.is_empty() || !is_exact || matches!(shape.change, Change::Delete | Change::Update) {
             return None;
         }
+
         let condition = |(name, number): (&String, usize)| {
             format!(
                 "{} = {}",
@@ -44,6 +45,7 @@ impl StoredRow {
                 placeholder(quoting.dialect, number)
             )
         };
+
         let conditions: Vec<_> = shape.keys.iter().zip(1..).map(condition).collect();
         let columns = quoting.list(shape.others.iter().chain(&shape.keys).map(String::as_str));
         let sql = format!(
@@ -132,6 +134,7 @@ impl StoredRow {
         let Some(row) = rows.first() else {
             return Ok(Comparison::Missing);
         };
+
         // Columns round other values, and some pad a text or change its case.
         let letters = |text: &str| {
             text.replace(|it: char| !it.is_alphanumeric(), "")

@@ -151,6 +151,7 @@ impl Witness {
         else {
             return None;
         };
+
         let values = [last, previous];
         let is_mutable = is_mutable != 0;
         (*offset.get("incrementing")? == position).then_some(Self {
@@ -199,6 +200,7 @@ impl Witness {
             }
             _ => Verdict::Continuous,
         };
+
         let is_mutable = self.is_mutable || is_updated && !is_new_epoch;
         (
             verdict,

@@ -53,6 +53,7 @@ impl Shape {
             });
             pairs.collect::<Vec<_>>().join(between)
         };
+
         match self.change {
             Change::Delete if self.keys.is_empty() => return format!("DELETE FROM {table}"),
             Change::Delete => {
@@ -68,6 +69,7 @@ impl Shape {
             }
             Change::Insert | Change::InsertOnce | Change::Upsert => {}
         }
+
         let columns = self.columns().count();
         let row = |row: usize| {
             let places = (1..=columns).map(|column| placeholder(dialect, row * columns + column));
@@ -140,6 +142,7 @@ impl Shape {
             same.join(" AND ")
         );
         let mut steps = vec![(insert, (0..count).chain(keys.clone()).collect())];
+
         if self.change == Change::Upsert && !self.others.is_empty() {
             let update = Self {
                 change: Change::Update,
@@ -157,6 +160,7 @@ impl Shape {
         if self.change == Change::Insert || self.keys.is_empty() {
             return String::new();
         }
+
         if mysql {
             let changed = if once || self.others.is_empty() {
                 &self.keys[..1]
@@ -175,6 +179,7 @@ impl Shape {
                 sets.collect::<Vec<_>>().join(",")
             );
         }
+
         if once && !self.has_other_key {
             return " ON CONFLICT DO NOTHING".to_owned();
         }
@@ -182,6 +187,7 @@ impl Shape {
         if once || self.others.is_empty() {
             return format!(" ON CONFLICT ({keys}) DO NOTHING");
         }
+
         let sets = self
             .others
             .iter()
@@ -251,6 +257,7 @@ pub(crate) fn create_table(
         };
         parts.push(format!("{} {kind} {null}", quoting.identifier(column.name)));
     }
+
     let keys: Vec<&str> = columns
         .iter()
         .filter(|column| column.key)
@@ -259,6 +266,7 @@ pub(crate) fn create_table(
     if !keys.is_empty() {
         parts.push(format!("PRIMARY KEY({})", quoting.list(keys)));
     }
+
     let characters = if quoting.dialect == Dialect::Mysql {
         " CHARACTER SET utf8mb4"
     } else {
@@ -304,6 +312,7 @@ fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<S
     if let Some(name) = change_event::column_type(schema, dialect).filter(|_| column.is_event) {
         return Ok(name.to_owned());
     }
+
     let name = match (schema.logical(), dialect) {
         (Some(Logical::Decimal { scale }), Mysql) => {
             return Ok(format!("DECIMAL(65,{})", scale.clamp(0, 30)));
@@ -472,6 +481,7 @@ mod tests {
             });
             assert_eq!(steps.as_deref(), expected);
         };
+
         let insert = "INSERT INTO `t` (`id`,`a`) SELECT ?,? FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM `t` WHERE `id` = ?)";
         let update = "UPDATE `t` SET `a` = ? WHERE `id` = ?";
         check(
@@ -487,6 +497,7 @@ mod tests {
             Some(&[(insert, &[0, 1, 0])]),
         );
         check(Dialect::Postgres, Change::Upsert, &["a"], None);
+
         let once = Shape {
             has_other_key: true,
             ..shape(Change::InsertOnce, &[])
@@ -536,6 +547,7 @@ mod tests {
                 is_event: false,
             },
         ];
+
         let table = TableName {
             catalog: None,
             schema: None,
@@ -560,6 +572,7 @@ mod tests {
             Dialect::Sqlite,
             r#"CREATE TABLE "t" ("id" TEXT NOT NULL, "price" NUMERIC NULL, PRIMARY KEY("id"))"#,
         );
+
         for (scale, expected) in [(15, "NUMERIC"), (16, "TEXT"), (UNDECLARED_SCALE, "TEXT")] {
             let decimal = Schema::decimal(scale);
             let decimal = NewColumn {
@@ -575,6 +588,7 @@ mod tests {
                 Ok(format!(r#"ALTER TABLE "t" ADD "a" {expected} NULL"#))
             );
         }
+
         let inner = Schema::structure().build().expect("it is empty");
         let error = add_column(
             quoting(Dialect::Postgres),
@@ -588,6 +602,7 @@ mod tests {
             },
         );
         assert!(error.is_err_and(|error| error.to_string().contains("`a` has the type STRUCT")));
+
         let list = Schema::array(Schema::int32());
         let added = add_column(
             quoting(Dialect::Postgres),

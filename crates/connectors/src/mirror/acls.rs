@@ -28,6 +28,7 @@ pub(super) fn while_copying(
             ..acl.clone()
         })
     };
+
     let of_topics = source
         .iter()
         .filter(|acl| acl.pattern.resource_type == AclResourceType::Topic);
@@ -45,6 +46,7 @@ pub(super) fn while_copying(
         copies.extend(renamed(acl, &acl.pattern.name).map(|copy| AclBinding { operation, ..copy }));
         names.insert(&acl.pattern.name);
     }
+
     let allows_all = copies
         .iter()
         .any(|acl| !is_deny(acl) && acl.pattern.name == WILDCARD);
@@ -59,6 +61,7 @@ pub(super) fn while_copying(
             narrowed.filter(|copy| !(is_copied && covers(&deny.pattern, &copy.pattern.name))),
         );
     }
+
     let for_members: Vec<_> = copies
         .iter()
         .filter(|acl| is_deny(acl))
@@ -191,6 +194,7 @@ mod tests {
             let copies = while_copying(&acls(source), &["payments"], &remote_name);
             assert_eq!(copies, BTreeSet::from_iter(acls(expected)), "{source}");
         }
+
         let needed = after_move(&acls("+pay.. -payroll +orders -orders"), &|it| {
             covers(it, "payments")
         });

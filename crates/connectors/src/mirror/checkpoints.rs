@@ -101,6 +101,7 @@ impl Task {
             "checkpoints.topic.replication.factor",
         )
         .await?;
+
         let mut replay = self.replay(Side::Target, &topic).await?;
         let read = replay.catch_up(|record| match records::read_checkpoint(&record) {
             Some((group, at, checkpoint)) => {
@@ -115,6 +116,7 @@ impl Task {
         });
         read.await
             .map_err(|error| failure(&format!("read {topic}"), error))?;
+
         let topic = clusters::create_offset_syncs(&self.config).await?;
         let syncs = self
             .replay(Side::of_offset_syncs(&self.config), &topic)
@@ -162,6 +164,7 @@ impl Task {
                     continue;
                 }
             };
+
             for (
                 at,
                 CommittedOffset {
@@ -180,6 +183,7 @@ impl Task {
                     .get(&group)
                     .and_then(|of| of.get(&remote))
                     .filter(|last| last.upstream <= upstream);
+
                 let Some(runs) = self.runs.get(&at) else {
                     let first = Checkpoint {
                         upstream,
@@ -189,12 +193,14 @@ impl Task {
                     untranslated.extend(last.is_none().then(|| (group.clone(), remote, first)));
                     continue;
                 };
+
                 let downstream = match runs.translate(upstream) {
                     Some(downstream) => downstream,
                     None if last.is_some() => continue,
                     // Without an offset, a consumer would begin at the end.
                     None => earliest(&clients.target, &remote).await?,
                 };
+
                 // Thinned runs give a lower offset than before, and the earlier one is still right. It is not if the copy
                 // was created again.
                 if last.is_none_or(|last| !runs.right_offsets(upstream).contains(&last.downstream))
@@ -252,6 +258,7 @@ impl Task {
         if self.commit.is_due() {
             self.commit(&clients.target).await?;
         }
+
         if self.emit.wait().await {
             for (group, at, checkpoint) in self.translate(clients).await? {
                 records.push(records::checkpoint(&topic, &group, &at, &checkpoint));
@@ -308,6 +315,7 @@ async fn never_written(
                 .is_some_and(|count| at.partition < *count)
         });
     }
+
     let wanted = partitions
         .into_iter()
         .map(|at| (at, OffsetSpec::Latest))
@@ -340,6 +348,7 @@ async fn commit_group(
     let ahead: BTreeMap<_, _> = ahead
         .map(|(at, checkpoint)| (at.clone(), offset(checkpoint)))
         .collect_map();
+
     if ahead.is_empty() {
         Ok(())
     } else {

@@ -94,6 +94,7 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
         let obeys =
             |client: &ClientType| policy(Some(*client)).judge(name, value) == Verdict::Obeyed;
         let client = client.or_else(|| types.into_iter().find(obeys));
+
         if client == Some(ClientType::Producer)
             && !admin_policy().knows(name)
             && producer_policy().knows(name)
@@ -103,6 +104,7 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
             );
             return Some(Verdict::NoEffect(Notice::new(key, reason)));
         }
+
         Some(
             Policy::new()
                 .include(&key[..key.len() - name.len()], policy(client))
@@ -125,6 +127,7 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
             && policy(Some(client)).knows(name)
     });
     own.cold_sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
+
     let own: Settings = own
         .into_iter()
         .map(|((.., name), value)| (name.to_owned(), value.clone()))
@@ -208,6 +211,7 @@ pub(super) async fn create_internal(
         configs: vec![("cleanup.policy".to_owned(), "compact".to_owned())],
         ..NewTopic::default()
     };
+
     match admin.create_topic(&topic, CreateOptions::default()).await {
         Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(kafka::failure(
             &format!("create the topic {name}; look at {key} and the rights of the user"),

@@ -205,11 +205,13 @@ impl Comparison {
                 open.name, open.message
             )));
         }
+
         if self.is_running().await? {
             return Err(Error::new(
                 "the mirror is running, and would change the settings back; stop it first",
             ));
         }
+
         findings.retain(|finding| finding.repair.is_some());
         let mut acls = Vec::new();
         for finding in &mut findings {
@@ -221,6 +223,7 @@ impl Comparison {
                 None => {}
             }
         }
+
         self.topics.create_acls(acls).await?;
         Ok(findings)
     }
@@ -239,6 +242,7 @@ impl Comparison {
                     Area::Settings => self.compare_settings(stage, &mut report).await,
                     Area::Acls => self.compare_acls(stage, &mut report).await,
                 };
+
                 match summary {
                     Ok(_) if report.findings.iter().any(|it| !it.severity.is_safe()) => {}
                     Ok(summary) => _ = report.add(Severity::Ok, "", &summary),

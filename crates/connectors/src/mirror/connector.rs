@@ -154,6 +154,7 @@ impl Connector for SourceConnector {
                 let (Some(topics), Some(next)) = (&self.topics, next) else {
                     return std::future::pending().await;
                 };
+
                 sleep_until(next).await;
                 if self.acls.is_due() {
                     topics
@@ -163,6 +164,7 @@ impl Connector for SourceConnector {
                         .iter()
                         .for_each(report);
                 }
+
                 if self.settings.is_due() {
                     for (topic, count) in &self.known {
                         if *count > 0 {
@@ -175,6 +177,7 @@ impl Connector for SourceConnector {
                         }
                     }
                 }
+
                 if self.refresh.is_due() {
                     let (found, problems) = topics
                         .refresh(&self.known)
@@ -214,6 +217,7 @@ impl Connector for SourceConnector {
         let is_partition = has("cluster", |it| it.is_string())
             && has("topic", |it| it.is_string())
             && has("partition", |it| it.is_u64());
+
         match offset {
             Some(offset)
                 if !is_partition

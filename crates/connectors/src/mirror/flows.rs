@@ -72,6 +72,7 @@ pub fn flows(settings: &Settings) -> Result<Vec<Flow>> {
             .iter()
             .any(|(source, target)| key.starts_with(&format!("{source}->{target}.")))
     };
+
     if let Some(key) = settings
         .keys()
         .find(|key| key.contains("->") && !is_of_pair(key))
@@ -82,6 +83,7 @@ pub fn flows(settings: &Settings) -> Result<Vec<Flow>> {
         );
         return Err(Error::new(message));
     }
+
     let is_of_cluster = |key: &str| {
         aliases
             .iter()
@@ -89,6 +91,7 @@ pub fn flows(settings: &Settings) -> Result<Vec<Flow>> {
     };
     let mut common = settings.clone();
     common.retain(|key, _| key != "clusters" && !is_of_pair(key) && !is_of_cluster(key));
+
     let mut flows = Vec::new();
     for (source, target) in &pairs {
         let key = format!("{source}->{target}.enabled");
@@ -106,6 +109,7 @@ pub fn flows(settings: &Settings) -> Result<Vec<Flow>> {
             }
         }
     }
+
     if flows.is_empty() {
         return Err(Error::new(
             "no flow is enabled; set `clusters=A,B` and `A->B.enabled=true`",
@@ -188,6 +192,7 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
         let class = &plugins[index].connector.class;
         let definition = &plugins[index].connector.definition;
         let mut settings = own.clone();
+
         // The first connector gets the settings that none defines, so that each is judged once.
         settings.retain(|key, _| {
             let is_shared = ["source.", "target.", "consumer.", "admin."]
@@ -240,6 +245,7 @@ mod tests {
         else {
             panic!("one flow")
         };
+
         let of_worker = [
             "bootstrap.servers",
             "group.id",
@@ -251,6 +257,7 @@ mod tests {
             ["b:1", "a-mm2", "5", "1"]
         );
         assert!(!worker.contains_key("security.protocol"));
+
         let values = |key| {
             connectors
                 .iter()

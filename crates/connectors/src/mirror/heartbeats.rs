@@ -54,6 +54,7 @@ impl SourceTask for Task {
                 .await?;
                 self.has_topic = true;
             }
+
             if !self.schedule.wait().await {
                 return Ok(Vec::new());
             }

@@ -113,6 +113,7 @@ impl LogReader {
                 .map(|it| TopicPartition::new(topic.name.clone(), it.index));
             logs.extend(partitions.filter(is_wanted).map(|at| (at, log)));
         }
+
         for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
             let wanted = logs.keys().map(|at| (at.clone(), spec)).collect_map();
             for (at, listed) in Admin::new(&self.cluster)
@@ -190,11 +191,13 @@ impl LogReader {
         if extent == Extent::FirstRecord {
             config.max_partition_bytes = SAMPLE_BYTES;
         }
+
         let mut consumer = Consumer::new(&self.cluster, config);
         consumer
             .assign(starts, End::Latest)
             .await
             .map_err(|error| self.failure(error))?;
+
         let mut remaining = starts.len();
         let mut last_batch = Instant::now();
         while remaining > 0 && !consumer.is_finished() {
@@ -203,6 +206,7 @@ impl LogReader {
                     "a broker has returned no records for {READ_TIMEOUT:?}"
                 )));
             }
+
             let Some(batch) = consumer
                 .poll(POLL_TIMEOUT)
                 .await
@@ -210,6 +214,7 @@ impl LogReader {
             else {
                 continue;
             };
+
             last_batch = Instant::now();
             for record in batch.into_records() {
                 let record = record.map_err(|error| self.failure(error))?;

@@ -194,6 +194,7 @@ mod tests {
         ] {
             assert!(policy(false).excludes(topic), "{topic}");
         }
+
         for topic in [
             "orders",
             "c.orders",

@@ -78,6 +78,7 @@ impl OffsetSyncs {
             };
             due.extend(runs.record(upstream, downstream, self.max_lag));
         }
+
         due.extend(runs.take(self.max_lag));
         for run in due {
             self.send(at, run).await?;
@@ -142,6 +143,7 @@ impl OffsetSyncs {
             value,
             headers: &headers,
         };
+
         let delivery = producer.send(record).await.map_err(not_written)?;
         self.deliveries.push_back(delivery);
         Ok(())

@@ -178,6 +178,7 @@ mod tests {
         };
         let position = Position::read(&source_offset(4, &history.to_string())).unwrap();
         assert_eq!(position, Position { next: 5, history });
+
         let gap = |source, start, end, target| {
             position.gap(
                 &Log {

@@ -92,6 +92,7 @@ pub(super) fn read_checkpoint(
         .try_get_i16()
         .ok()
         .filter(|version| *version == VERSION)?;
+
     let upstream = value.try_get_i64().ok()?;
     let downstream = value.try_get_i64().ok()?;
     Some((

@@ -59,6 +59,7 @@ fn definition(
             ["use.incremental.alter.configs"],
             "settings are always changed one by one",
         );
+
     for (key, classes) in [
         (
             "topic.filter.class",
@@ -79,6 +80,7 @@ fn definition(
     ] {
         policy = policy.refuse_unless(key, classes, "Java classes are not loaded; remove it");
     }
+
     own.into_iter()
         .flatten()
         .fold(ConfigDef::new(), ConfigDef::define)

@@ -163,6 +163,7 @@ impl Task {
             .map(|at| (at.clone(), start(at)))
             .collect();
         consumer.assign(&starts, End::Never).await?;
+
         for at in now.source.keys() {
             if let Some(Position { next, history }) = self.partitions[at].position() {
                 consumer.seek(
@@ -186,6 +187,7 @@ impl Task {
                 missing.insert(&at.topic);
                 continue;
             };
+
             let old = partition.history;
             let target_id = now
                 .target_ids
@@ -199,6 +201,7 @@ impl Task {
             };
             changed.extend((partition.history != old).then(|| at.clone()));
         }
+
         // The connector takes such a topic away when it next looks at the source. Until then the others go on.
         self.progress.warnings = missing
             .iter()
@@ -237,6 +240,7 @@ impl Task {
             .filter_map(|(at, it)| Some(((*at).clone(), it.history.sample?)))
             .collect_map();
         let diverged = Box::pin(source.diverged(&samples)).await?;
+
         for (at, partition) in due {
             partition.verification = if diverged.contains(at) {
                 Verification::Failed
@@ -256,6 +260,7 @@ impl Task {
         if now.source.len() != connection.consumer.assignment().len() {
             return Err(Interruption::PossibleGap);
         }
+
         let mut lag = 0;
         for (at, log) in &now.source {
             let partition = &self.partitions[at];
@@ -274,6 +279,7 @@ impl Task {
             }
             lag += u64::try_from(log.end - partition.committed.max(log.start)).unwrap_or(0);
         }
+
         (self.progress.last_contact, self.progress.lag_records) = (Some(now.taken), Some(lag));
         Ok(())
     }
@@ -291,6 +297,7 @@ impl Task {
         else {
             return Ok(None);
         };
+
         if connection.last_batch.elapsed() >= PAUSE {
             self.require_verification();
         }
@@ -305,6 +312,7 @@ impl Task {
                 .filter(has_records)
                 .cloned()
                 .collect_set();
+
             if !self
                 .verify(&connection.source, &|at| wanted.contains(at))
                 .await
@@ -313,6 +321,7 @@ impl Task {
                 return Err(Interruption::PossibleGap);
             }
         }
+
         connection.last_batch = Instant::now();
         Ok(Some(batch))
     }
@@ -331,6 +340,7 @@ impl Task {
             }
             error => return Interruption::Failure(failure("read the source", error)),
         };
+
         if let Some((_, partition)) = self
             .partitions
             .iter_mut()
@@ -355,12 +365,14 @@ impl Task {
                 .partitions
                 .get_mut(&batch.at)
                 .expect("the consumer has no other partitions");
+
             // Some producers leave small batches uncompressed, so those change nothing.
             if let Ok(compression) = batch.batch().header().compression()
                 && compression != Compression::None
             {
                 self.codecs.set(partition.remote.topic.clone(), compression);
             }
+
             bytes += partition
                 .copy(batch, records)
                 .map_err(Interruption::Failure)?;
@@ -425,6 +437,7 @@ impl SourceTask for Task {
             if let Some(syncs) = &mut self.syncs {
                 syncs.tick(&self.config).await?;
             }
+
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
                 None => Box::pin(self.connect()).await?,

@@ -52,6 +52,7 @@ impl Rules {
         } else {
             Defaults::Target
         };
+
         let excluded = Patterns::renamed(
             config,
             "config.properties.exclude",
@@ -119,6 +120,7 @@ impl Rules {
                 let is_enough = suffices(key, value_of(target, key)?, entry.value.as_deref()?);
                 return (!is_enough).then(|| (key.to_owned(), entry.value.clone()));
             }
+
             let wanted = entry
                 .value
                 .clone()
@@ -129,6 +131,7 @@ impl Rules {
             (own.and_then(|it| it.value.as_ref()) != wanted.as_ref())
                 .then(|| (key.to_owned(), wanted))
         };
+
         let is_copied = |entry: &&ConfigEntry| {
             !entry.read_only && !entry.sensitive && !self.excluded.matches(&entry.name)
         };

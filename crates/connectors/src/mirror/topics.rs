@@ -91,6 +91,7 @@ impl Topics {
                 }
                 Some(_) => Ok(()),
             };
+
             let mut usable = if prepared.is_ok() { count } else { 0 };
             problems.extend(prepared.err());
             if let Some(existing) = existing.filter(|existing| *existing < usable) {
@@ -133,6 +134,7 @@ impl Topics {
                 .collect(),
             ..NewTopic::default()
         };
+
         let mut created = self
             .target
             .create_topic(&new, CreateOptions::default())
@@ -140,6 +142,7 @@ impl Topics {
         let is_refused = created
             .as_ref()
             .is_err_and(|error| error.code() == Some(ErrorCode::INVALID_CONFIG));
+
         if is_refused {
             // The source may be another product, with settings of its own. The cleanup policy cannot wait.
             new.configs.retain(|(key, _)| key == "cleanup.policy");
@@ -148,6 +151,7 @@ impl Topics {
                 .create_topic(&new, CreateOptions::default())
                 .await;
         }
+
         match created {
             Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(failure(
                 &format!(

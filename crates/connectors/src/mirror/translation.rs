@@ -72,10 +72,12 @@ impl Runs {
         {
             self.0.clear();
         }
+
         if let Some(old) = self.0.last_mut() {
             let overlap = (old.last + 1 - run.first).max(0);
             (old.last, old.downstream_last) = (old.last - overlap, old.downstream_last - overlap);
         }
+
         self.0.push(run);
         if self.0.len() > MAX_RUNS {
             let mut indexes = 0_usize..;
@@ -136,6 +138,7 @@ mod tests {
             let mut runs = Runs::default();
             let mut target = Vec::new();
             let mut next = 0;
+
             while let Some(&upstream) = source.get(next) {
                 match random.random_range(0..200) {
                     0 => {
@@ -154,6 +157,7 @@ mod tests {
                     }
                 }
             }
+
             tracker.take(0).into_iter().for_each(|run| runs.add(run));
             assert!(runs.0.len() <= MAX_RUNS);
             for committed in (0..3001).step_by(50) {

@@ -131,6 +131,7 @@ impl Client {
         if uri.is_srv {
             resources::require_feature(DISCOVERY)?;
         }
+
         let file = |path: &str| resources::require_path(path).map(|()| Pem::File(path.into()));
         let roots = trust_store
             .0
@@ -159,6 +160,7 @@ impl Client {
         tls.identity_opening.key_password = uri
             .option("tlscertificatekeyfilepassword")
             .map(str::to_owned);
+
         let may_discover = !uri.is_direct() && resources::require_feature(DISCOVERY).is_ok();
         Ok(Self {
             uri,
@@ -190,6 +192,7 @@ impl Client {
             {
                 request = request.with("$readPreference", self.preference.document());
             }
+
             let longer = self
                 .last_timeout
                 .filter(|(at, _)| at.elapsed() < SLOW_PERIOD)
@@ -199,6 +202,7 @@ impl Client {
                 .timeout("sockettimeoutms")
                 .or(longer)
                 .unwrap_or(REQUEST_TIMEOUT);
+
             // A write without a session must not go on behind its repetition, or it would overwrite later records.
             if request.sequence.is_some() && request.command.get("lsid").is_none() {
                 request = request.with(
@@ -206,6 +210,7 @@ impl Client {
                     i32::try_from(limit.as_millis()).unwrap_or(i32::MAX),
                 );
             }
+
             let Ok(response) = timeout(limit, connection.send(&request)).await else {
                 self.last_timeout = Some((Instant::now(), limit));
                 return Err(Error::retriable(format!(
@@ -213,11 +218,13 @@ impl Client {
                     connection.address
                 )));
             };
+
             let response = response?;
             self.last_contact = Some(Instant::now());
             if let Some(outage) = find_outage(&response) {
                 return Err(outage);
             }
+
             self.connection = Some(connection);
             Ok(response)
         })
@@ -283,6 +290,7 @@ impl Client {
         if let Some(journal) = self.uri.flag("journal") {
             concern.set("j", journal.into());
         }
+
         concern.with(
             "wtimeout",
             self.uri
@@ -308,6 +316,7 @@ impl Client {
         if uri.is_srv {
             seed_list::resolve(&mut uri, &seed_list::name_servers()).await?;
         }
+
         let mut connection = self.select_server(&uri).await?;
         if connection.hello.int("maxWireVersion") < Some(MIN_WIRE_VERSION) {
             return Err(Error::new(format!(
@@ -315,6 +324,7 @@ impl Client {
                 connection.address
             )));
         }
+
         let login = timeout(REQUEST_TIMEOUT, login::log_in(&mut connection, &uri)).await;
         login.map_err(|_| Error::retriable("MongoDB does not respond to the login"))??;
         connection.compressor = connection
@@ -335,6 +345,7 @@ impl Client {
         let mut candidates: Vec<String> =
             uri.hosts.iter().map(|host| uri::with_port(host)).collect();
         candidates.extend_from_slice(&self.members);
+
         let mut known = Vec::new();
         let mut reasons = Vec::new();
         let mut handshakes = FuturesUnordered::new();
@@ -346,6 +357,7 @@ impl Client {
                     handshakes.push(handshake(address, uri, tls.as_ref()));
                 }
             }
+
             match handshakes.next().await {
                 Some(Ok(connection)) => {
                     candidates = self.members_in(&connection.hello);
@@ -363,6 +375,7 @@ impl Client {
                 None => break,
             }
         }
+
         best.map(|(_, connection)| connection).ok_or_else(|| {
             Error::retriable(format!("MongoDB is not available: {}", reasons.join("; ")))
         })
@@ -409,6 +422,7 @@ async fn handshake(
         Document::of("name", "mainstem").with("version", env!("CARGO_PKG_VERSION")),
     )
     .with("os", Document::of("type", "unknown"));
+
     let mut request = Request::admin("isMaster").with("client", client);
     if !uri.user.is_empty() {
         request = request.with(
@@ -416,12 +430,14 @@ async fn handshake(
             format!("{}.{}", login::source(uri), uri.user),
         );
     }
+
     if let Some(names) = uri.option("compressors") {
         request = request.with(
             "compression",
             Bson::Array(names.split(',').map(Bson::from).collect()),
         );
     }
+
     let greet = async {
         let mut connection = Connection::open(&address, tls).await?;
         connection.hello = check(connection.send(&request).await?)?;
@@ -432,6 +448,7 @@ async fn handshake(
             _ => Ok(connection),
         }
     };
+
     let greeted = timeout(
         uri.timeout("connecttimeoutms").unwrap_or(CONNECT_TIMEOUT),
         greet,

@@ -35,6 +35,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
                 &"it must be a name of letters, digits, `.`, `_` and `-`",
             )
         })?;
+
     let uri = uri(config).map_err(|error| error.for_setting("mongodb.connection.string"))?;
     let store = |path, password| {
         (
@@ -121,6 +122,7 @@ fn uri(config: &Config) -> Result<Uri> {
         }
         (None, None) => return Err(Error::new("a connection string must be given")),
     };
+
     let mut defaults = vec![
         (
             "connecttimeoutms",
@@ -131,6 +133,7 @@ fn uri(config: &Config) -> Result<Uri> {
             config.int("mongodb.socket.timeout.ms").to_string(),
         ),
     ];
+
     if let Some(user) = config.non_empty_string("mongodb.user") {
         uri.user = user.to_owned();
         uri.password = config
@@ -139,11 +142,13 @@ fn uri(config: &Config) -> Result<Uri> {
             .to_owned();
         defaults.push(("authsource", config.string("mongodb.authsource").to_owned()));
     }
+
     for (option, value) in defaults {
         if uri.option(option).is_none() {
             uri.set(option, &value)?;
         }
     }
+
     for (option, key) in [
         ("tls", "mongodb.ssl.enabled"),
         (
@@ -188,6 +193,7 @@ fn stream_options(config: &Config) -> Document {
             }),
         );
     }
+
     if mode.ends_with("pre_image") {
         options.set("fullDocumentBeforeChange", "whenAvailable".into());
     }
@@ -202,6 +208,7 @@ fn pipeline(config: &Config, selection: &Selection) -> Result<Vec<Bson>> {
         "user_first" => stages.push(selection.stage()),
         _ => {}
     }
+
     match (
         config.lowercase("cursor.oversize.handling.mode").as_str(),
         config.int(THRESHOLD),

@@ -25,6 +25,7 @@ pub fn bson(bytes: &[u8]) {
         let again = Document::decode(&encoded).and_then(|again| again.encode());
         assert_eq!(again.ok(), Some(encoded));
         drop(JsonStyle::spaced(Dialect::Strict).document(&document));
+
         for dialect in [Dialect::Canonical, Dialect::Relaxed, Dialect::Simplified] {
             let json = indent(&JsonStyle::compact(dialect).document(&document));
             if let Err(error) = serde_json::from_str::<serde_json::Value>(&json) {
@@ -34,6 +35,7 @@ pub fn bson(bytes: &[u8]) {
                 );
             }
         }
+
         if let Ok(schema) = Naming::MongoDb.structure(ROOT, &[&document]) {
             drop(to_connect::structure(
                 &document,

@@ -39,6 +39,7 @@ impl Naming {
                 None => fields.push((field.as_str(), vec![value])),
             }
         }
+
         if self == Self::MongoDb {
             fields.cold_sort_by_key(|(field, _)| (*field != "_id", *field));
         }
@@ -53,6 +54,7 @@ impl Naming {
             };
             builder = builder.field(field, self.common(&path, values)?.optional());
         }
+
         let schema = builder.build()?;
         Ok(if name.is_empty() {
             schema
@@ -66,6 +68,7 @@ impl Naming {
         let Some(first) = values.first().map(|value| primitive(value)) else {
             return Ok(Schema::string());
         };
+
         if let Some(documents) = values
             .iter()
             .map(|value| value.as_document())
@@ -82,6 +85,7 @@ impl Naming {
             };
             return self.structure(name, &documents);
         }
+
         let arrays = values.iter().map(|value| {
             if let Bson::Array(items) = value {
                 Some(items)
@@ -89,6 +93,7 @@ impl Naming {
                 None
             }
         });
+
         if let Some(arrays) = arrays.collect::<Option<Vec<_>>>() {
             let array = Schema::array(
                 self.common(name, arrays.into_iter().flatten().collect())?
@@ -100,6 +105,7 @@ impl Naming {
                 array
             });
         }
+
         Ok(
             if values[1..].iter().all(|value| primitive(value) == first) {
                 first

@@ -31,6 +31,7 @@ pub(super) fn connection(default_uri: &str) -> ConfigDef {
         ),
         secret("connection.ssl.keystorePassword", "Its password."),
     ];
+
     let policy = Policy::new()
         .without_effect(["server.api.*"], "the connector declares no API version")
         .without_effect(["provider"], "it only names a vendor to the server")

@@ -107,6 +107,7 @@ impl Task {
         if identity == self.pending.records {
             return Ok(());
         }
+
         self.pending = Pending::default();
         self.transaction_number += 1;
         for (index, record) in records.iter().enumerate() {
@@ -115,6 +116,7 @@ impl Task {
                 self.reject(&topic, (index, record), error)?;
             }
         }
+
         self.pending.records = identity;
         Ok(())
     }
@@ -129,6 +131,7 @@ impl Task {
                 ),
             );
         }
+
         let batches = &mut self.pending.batches;
         for (command, statement) in statements {
             if !batches
@@ -189,6 +192,7 @@ impl Task {
             if self.begun.contains(at) {
                 continue;
             }
+
             for record in run.iter().take(COMPARED_RECORDS) {
                 let topic = self.topic(&record.record.topic)?;
                 if topic.has_offsets_as_ids()
@@ -216,6 +220,7 @@ impl Task {
         while let Some(gap) = self.history.next_gap(&mut self.client).await? {
             self.report_gap(gap)?;
         }
+
         self.check_ids(records).await?;
         while let Some(batch) = self.pending.batches.front_mut() {
             let topic = Arc::clone(&batch.topic);
@@ -229,6 +234,7 @@ impl Task {
                     .with("lsid", self.session.clone())
                     .with("txnNumber", self.transaction_number);
             }
+
             let partitions: Vec<&TopicPartition> = batch
                 .records
                 .iter()
@@ -239,6 +245,7 @@ impl Task {
                     .iter()
                     .for_each(|at| self.history.forget_document(at));
             }
+
             let response = self.client.send(request).await?;
             let refused = batch.settle(&response)?;
             self.history.note_write(&namespace, &partitions, &response);
@@ -249,6 +256,7 @@ impl Task {
             }
             self.limit_rate(&topic.config);
         }
+
         self.history.watch(&mut self.client).await?;
         let mut reply = std::mem::take(&mut self.pending).reply;
         reply.rejected.cold_sort_by_key(|(index, _)| *index);

@@ -61,6 +61,7 @@ pub(super) fn definition() -> ConfigDef {
             "The name of the offset. By default it has the hosts, the database and the collection.",
         ),
     ];
+
     let start = vec![
         choice(
             "startup.mode",
@@ -107,6 +108,7 @@ pub(super) fn definition() -> ConfigDef {
             "An old name, without `startup.mode.`.",
         ),
     ];
+
     let records = vec![
         text("topic.prefix", "", "Begins the names of topics."),
         text("topic.suffix", "", "Ends the names of topics."),
@@ -175,6 +177,7 @@ pub(super) fn definition() -> ConfigDef {
             "The topic for such events.",
         ),
     ];
+
     let policy = Policy::new()
         .without_effect(["poll.await.time.ms"], "changes are read as they come")
         .without_effect(
@@ -205,6 +208,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
     if scope.database.is_empty() && !scope.collection.is_empty() {
         return Err(invalid("collection", &"it needs `database`"));
     }
+
     let scheme = if client.uri.is_srv {
         "mongodb+srv"
     } else {
@@ -212,6 +216,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
     };
     let mut hosts = client.uri.hosts.clone();
     hosts.cold_sort();
+
     let name = format!("{scheme}://{}/{scope}", hosts.join(","));
     let copies = mode == "copy_existing" || mode.is_empty() && config.boolean("copy.existing");
     let plan = Plan {
@@ -283,6 +288,7 @@ fn stream_options(config: &Config) -> Document {
             options.set(option, (*word).into());
         }
     }
+
     if config.boolean("publish.full.document.only") && options.get("fullDocument").is_none() {
         options.set("fullDocument", "updateLookup".into());
     }
@@ -297,6 +303,7 @@ fn start_time(config: &Config) -> Result<Option<u64>> {
     let Some(text) = config.non_empty_string(KEY) else {
         return Ok(None);
     };
+
     let seconds = text
         .parse::<i64>()
         .ok()

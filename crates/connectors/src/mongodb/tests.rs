@@ -26,6 +26,7 @@ fn a_bad_connection_string_is_refused_without_its_password() {
             .unwrap();
         assert!(!error.trace().contains("hunter2"), "{error}");
     }
+
     assert_eq!(
         Uri::parse("mongodb://u:a%40b@[::1],h:1/db?ssl=true")
             .unwrap()
@@ -43,6 +44,7 @@ fn a_team_needs_each_host_and_file() {
             Err(Error::new("no"))
         }
     };
+
     let is_allowed = |uri: &str| {
         with_check(Rc::new(check), || {
             Client::new(Uri::parse(uri)?, (None, None), (None, None))
@@ -50,6 +52,7 @@ fn a_team_needs_each_host_and_file() {
         .is_ok()
     };
     assert!(is_allowed("mongodb://a/?replicaSet=r"));
+
     for uri in [
         "mongodb://a,b",
         "mongodb://a:1",

@@ -96,6 +96,7 @@ impl Api {
         let account =
             Url::parse(&address).map_err(|error| refusal(URL, format!("is no URL: {error}")))?;
         resources::require_server(&account)?;
+
         let name = account
             .authority()
             .split(['.', ':'])
@@ -140,6 +141,7 @@ impl Api {
                 error
             }
         })?;
+
         let schema = format!(
             "{}.{}",
             names::quote(&self.database),
@@ -163,6 +165,7 @@ impl Api {
         } else {
             self.own_pipes.remove(table);
         }
+
         // A role that may only insert must not be asked to create.
         if self.exists(&format!("table {name}")).await? {
             return Ok(());
@@ -174,6 +177,7 @@ impl Api {
                 ),
             ));
         }
+
         let columns: Vec<_> = columns
             .iter()
             .map(|column| format!("{column} variant"))
@@ -211,6 +215,7 @@ impl Api {
                     .await?,
             )
         };
+
         let mut described = Table::new(table, &described, &service::body(&shown));
         if described.has_binary_column() {
             described.binary_format = self.binary_format(table).await?;
@@ -233,6 +238,7 @@ impl Api {
         if !response.status.is_success() {
             return Ok(None);
         }
+
         let info = service::body(&response);
         let name = info["parameter_overrides"]["binary_input_format"]
             .as_str()
@@ -306,6 +312,7 @@ impl Api {
         let action = format!("open the channel {channel} of the table {table}");
         let body = success(&response, &action)?;
         let status = ChannelStatus::parse(&body["channel_status"])?;
+
         match (body["next_continuation_token"].as_str(), &status.fault) {
             (Some(token), None) => Ok((token.to_owned(), status)),
             (_, fault) => Err(Error::new(format!(
@@ -348,6 +355,7 @@ impl Api {
             response => response?,
         };
         let body = service::body(&response);
+
         match body["next_continuation_token"].as_str() {
             Some(token)
                 if response.status.is_success()
@@ -377,6 +385,7 @@ impl Api {
         if response.status == StatusCode::NOT_FOUND {
             return Ok(BTreeMap::new());
         }
+
         let body = success(
             &response,
             &format!("report on the channels of the table {table}"),
@@ -444,6 +453,7 @@ impl Api {
             .body(body);
         let response =
             service::attempt("Snowflake", request.header("User-Agent", USER_AGENT)).await?;
+
         // The token has expired, or the account has moved to another host.
         let is_refused = matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::GONE);
         if !std::mem::replace(&mut self.was_refused, is_refused) && is_refused {
@@ -482,6 +492,7 @@ impl Api {
                 "hostname",
             )
             .await?;
+
         // Certificates are not valid for names with underscores.
         let host = host.replace('_', "-");
         let scheme = if self.account.is_https() {
@@ -548,6 +559,7 @@ impl Api {
                 format!("is refused: {}", service::describe(&response)),
             ));
         }
+
         let user = &self.user;
         let fingerprint = self.key.fingerprint();
         let reason = service::describe(&response);

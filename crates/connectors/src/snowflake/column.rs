@@ -48,6 +48,7 @@ impl ColumnType {
                 .and_then(|part| part.parse().ok())
                 .unwrap_or(default)
         };
+
         match name {
             "BOOLEAN" => Self::Boolean,
             "NUMBER" => Self::Number {
@@ -80,6 +81,7 @@ impl ColumnType {
                 .flatten()
                 .map_or_else(|| json::name(view), Into::into)
         };
+
         match (self, value) {
             (Self::Variant | Self::Object, Value::String(text)) => {
                 let parsed: serde_json::Value = serde_json::from_str(text.as_str()).ok()?;

@@ -28,6 +28,7 @@ impl Tables {
                 )),
             }
         };
+
         let mapping = split(mapping, ',')
             .into_iter()
             .filter(|pair| !pair.is_empty())

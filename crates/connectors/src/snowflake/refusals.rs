@@ -68,6 +68,7 @@ impl Refusals {
                 "Snowflake has refused {count} rows of the channel {name}: {last_error}; {place}"
             );
             let id = format!("{} refused rows of {name} in {quoted}", status.refused_rows);
+
             // A token without a count says nothing about the rows for which an earlier task has failed.
             let is_past =
                 channel.refused_rows.is_none() && (known.is_none() || self.accepted.contains(&id));
@@ -77,6 +78,7 @@ impl Refusals {
                     format!("{message}; the sink would go on without them"),
                 ));
             }
+
             tracing::warn!("{message}");
             self.count += if channel.refused_rows.is_some() {
                 count
@@ -85,6 +87,7 @@ impl Refusals {
             };
             self.last = Some(message);
         }
+
         channel.refused_rows = Some(status.refused_rows);
         Ok(())
     }

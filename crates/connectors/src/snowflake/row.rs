@@ -71,12 +71,14 @@ impl RowFormat {
             _ if self.has_columns => json::top_members(value)?,
             _ => vec![(CONTENT.into(), value)],
         };
+
         // Snowflake finds a column whatever its case, so one of two such fields would be lost.
         let mut seen = BTreeMap::from_iter(
             self.metadata
                 .as_ref()
                 .map(|_| (METADATA.to_owned(), METADATA)),
         );
+
         for (name, _) in &columns {
             if let Some(other) = seen.insert(name.to_uppercase(), name) {
                 return Err(Error::new(format!(
@@ -84,6 +86,7 @@ impl RowFormat {
                 )));
             }
         }
+
         if self.validates {
             let fields = columns
                 .iter()
@@ -94,6 +97,7 @@ impl RowFormat {
                     .collect::<Vec<_>>(),
             )?;
         }
+
         let columns = columns
             .iter()
             .map(Some)
@@ -113,6 +117,7 @@ impl RowFormat {
                     .try_for_each(|metadata| metadata.write(json, record, now_ms)),
             })
         })?;
+
         if row.len() >= MAX_REQUEST_BYTES {
             let length = row.len();
             return Err(Error::new(format!(
@@ -153,6 +158,7 @@ impl RowFormat {
                 })?,
                 None => Form::Unchanged,
             };
+
         match form {
             Form::Unchanged => return json::write(json, view, &scalar),
             Form::Text(text) => json.string(&text),
@@ -177,12 +183,14 @@ impl Metadata {
         if self.topic {
             members.push(("topic", serde_json::Value::from(&*record.topic).to_string()));
         }
+
         if self.offset {
             members.extend([
                 ("partition", at.partition.to_string()),
                 ("offset", offset.to_string()),
             ]);
         }
+
         members.extend(
             record
                 .timestamp
@@ -193,12 +201,14 @@ impl Metadata {
             self.push_time
                 .then(|| ("SnowflakeConnectorPushTime", now_ms.to_string())),
         );
+
         if !record.key.value.is_null() {
             members.push((
                 "key",
                 json::text(|json| json::write(json, record.key.view(), &scalar))?,
             ));
         }
+
         if !record.headers.is_empty() {
             let headers = record.headers.iter().map(|header| {
                 let text = Some(header.value.view())
@@ -208,6 +218,7 @@ impl Metadata {
             });
             members.push(("headers", serde_json::Value::from_iter(headers).to_string()));
         }
+
         json.key(METADATA);
         json.object(members, |json, (name, value)| {
             json.key(name);

@@ -123,6 +123,7 @@ impl Task {
                     *offset,
                 )
             };
+
             let known = &self.channels.entry(at.clone()).or_insert_with(new).table;
             if *known != table {
                 return Err(Error::new(format!(
@@ -140,6 +141,7 @@ impl Task {
             }
             self.describe_at = Instant::now() + DESCRIBE_INTERVAL;
         }
+
         for Channel { table: name, .. } in self.channels.values() {
             if !self.known.contains_key(name) {
                 let columns = [row::METADATA, row::CONTENT];
@@ -179,6 +181,7 @@ impl Task {
                 // Each start would fence the channel's owner.
                 return Err(Error::new(message).without_restart());
             }
+
             self.refusals
                 .check(channel, &status, self.known.get(&channel.table))?;
             let mut committed = channel.own_offset(status.committed.as_ref());
@@ -189,6 +192,7 @@ impl Task {
             } else if let (None, Some(migration)) = (&status.committed, &self.migration) {
                 committed = migration.offset(&self.api, at, channel).await?;
             }
+
             let bookmark = || {
                 self.bookmarks
                     .get(at)?
@@ -197,6 +201,7 @@ impl Task {
                     .parse()
                     .ok()
             };
+
             if let Some(known) = channel
                 .last_committed
                 .or_else(bookmark)
@@ -204,6 +209,7 @@ impl Task {
             {
                 self.refusals.note_setback(channel, known, committed)?;
             }
+
             self.bookmarks.remove(at);
             if let Some(last) = committed.filter(|last| *last >= channel.next_offset()) {
                 let (channel, from) = (&channel.name, channel.next_offset());
@@ -214,6 +220,7 @@ impl Task {
                     "skipping records that the channel has already"
                 );
             }
+
             channel.last_written = committed
                 .and(status.committed.as_ref())
                 .and_then(OffsetToken::fingerprint);
@@ -246,6 +253,7 @@ impl Task {
                 }
             }
         }
+
         self.send_at = self.send_at.filter(|_| self.queued_bytes() > 0);
         Ok(back_pressure)
     }
@@ -262,6 +270,7 @@ impl Task {
                 .or_default()
                 .push(channel);
         }
+
         for (table, channels) in by_table {
             let names: Vec<&str> = channels
                 .iter()
@@ -278,6 +287,7 @@ impl Task {
                         Instant::now(),
                     );
                 }
+
                 if let Some(fault) =
                     status.map_or(Some("it is gone"), |status| status.fault.as_deref())
                 {
@@ -292,6 +302,7 @@ impl Task {
                 }
             }
         }
+
         self.status_at = Instant::now() + STATUS_INTERVAL;
         Ok(())
     }
@@ -307,6 +318,7 @@ impl Task {
             else {
                 continue;
             };
+
             if record.offset < channel.next_offset() {
                 return Err(Error::new(format!(
                     "{} is back at offset {}, but the channel {} is at {}; if the topic was created again, rename the connector",
@@ -316,6 +328,7 @@ impl Task {
                     channel.next_offset()
                 )));
             }
+
             let checksum = self
                 .fingerprints
                 .get(index)
@@ -334,10 +347,12 @@ impl Task {
                 }
             }
         }
+
         if self.queued_bytes() > 0 {
             self.send_at
                 .get_or_insert_with(|| Instant::now() + self.linger);
         }
+
         reply.rewind = self
             .channels
             .iter_mut()
@@ -428,6 +443,7 @@ impl SinkTask for Task {
         );
         progress.dropped_records = self.refusals.count;
         progress.warnings.extend(self.refusals.last.clone());
+
         for (name, table) in &self.known {
             progress
                 .warnings

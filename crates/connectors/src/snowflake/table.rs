@@ -52,6 +52,7 @@ impl Table {
             };
             columns.insert(text(0).to_uppercase(), column);
         }
+
         let index = |column: &str| {
             shown["resultSetMetaData"]["rowType"]
                 .as_array()?
@@ -101,6 +102,7 @@ impl Table {
                 "the table has no column {name}; add it, or set ENABLE_SCHEMA_EVOLUTION"
             )));
         }
+
         for (name, column) in self
             .columns
             .iter()

@@ -51,6 +51,7 @@ async fn write(
         ("pk.mode", "record_value"),
         ("pk.fields", "id"),
     ];
+
     let mut task = sink(&settings(database, &[&own, more].concat())).await;
     let rejected = put(&mut *task, records)
         .await
@@ -99,6 +100,7 @@ async fn arrays_write_what_single_values_write() {
             "{TRIGGER}; CREATE DOMAIN short AS varchar(3) CHECK (VALUE <> 'no')"
         ))
         .await;
+
     // The type of the column, values that it takes, and one that it refuses.
     for (kind, values, bad) in [
         ("bool", vec![true.into(), false.into()], None),
@@ -169,6 +171,7 @@ async fn arrays_write_what_single_values_write() {
             "{kind}"
         );
         assert!(has_used_arrays(&database).await, "{kind}");
+
         if let Some(bad) = bad {
             records.push(json("t", 1000, [("id", 1000.into()), ("v", bad)]));
             assert_eq!(

@@ -127,6 +127,7 @@ fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
         ("database.password", PASSWORD),
         ("status.update.interval.ms", "20"),
     ]);
+
     let class = match (server.kind, setup::mysqld()) {
         (Kind::Postgres, _) => "postgresql.PostgresConnector",
         (Kind::Mariadb, None) => "mariadb.MariaDbConnector",
@@ -136,6 +137,7 @@ fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
         "connector.class".to_owned(),
         format!("io.debezium.connector.{class}"),
     );
+
     let server_id = name.replace("test_", "100");
     settings.extend(match server.kind {
         Kind::Postgres => pairs(&[

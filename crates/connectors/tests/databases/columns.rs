@@ -135,6 +135,7 @@ async fn values_are_read_from_postgres() {
     database
         .run("INSERT INTO things VALUES ('9999-12-31 23:59:59', '10:00+02', '01:00+02', 1.5)")
         .await;
+
     let settings = settings(
         &database,
         &[("mode", "bulk"), ("db.timezone", "Europe/Berlin")],
@@ -180,6 +181,7 @@ async fn a_table_changes_while_the_sink_runs(which: Which) {
     database
         .run("CREATE TABLE things (id int, n smallint)")
         .await;
+
     let mut task = sink(&settings(&database, &[("errors.tolerance", "all")])).await;
     for (id, (kind, value)) in (0_i64..).zip([
         ("smallint", "1"),
@@ -211,6 +213,7 @@ async fn tables_are_found_as_postgres_finds_them() {
     database
         .run("CREATE TABLE orders (id int, name text, PRIMARY KEY (id) INCLUDE (name))")
         .await;
+
     let long = "ä".repeat(40);
     let fields = Schema::structure()
         .field("ID", Schema::int32())
@@ -228,6 +231,7 @@ async fn tables_are_found_as_postgres_finds_them() {
             ),
         )
     };
+
     let more = [
         ("quote.sql.identifiers", "never"),
         ("insert.mode", "upsert"),
@@ -236,6 +240,7 @@ async fn tables_are_found_as_postgres_finds_them() {
         ("auto.create", "true"),
         ("auto.evolve", "true"),
     ];
+
     let mut task = sink(&settings(&database, &more)).await;
     for (offset, name) in [(0, "old"), (1, "new")] {
         assert!(
@@ -249,6 +254,7 @@ async fn tables_are_found_as_postgres_finds_them() {
             .is_empty()
         );
     }
+
     assert_eq!(
         database
             .rows("SELECT * FROM orders UNION ALL SELECT * FROM copies")
@@ -264,6 +270,7 @@ async fn a_row_that_an_index_or_a_policy_refuses_is_rejected_alone() {
     let table = "CREATE TABLE pages (url text primary key); ALTER TABLE pages ENABLE ROW LEVEL SECURITY; \
                  CREATE POLICY own ON pages WITH CHECK (url <> 'foreign'); CREATE USER tenant PASSWORD 'x'; GRANT INSERT ON pages TO tenant";
     database.run(table).await;
+
     let long = database
         .rows("SELECT string_agg(md5(n::text), '') FROM generate_series(1, 250) n")
         .await
@@ -293,6 +300,7 @@ async fn an_outer_join_has_nulls(which: Which) {
     database
         .run("INSERT INTO customers VALUES (1, 'Ada'); INSERT INTO orders VALUES (1, 1), (2, NULL)")
         .await;
+
     let query = "SELECT id, name FROM orders LEFT JOIN customers USING (customer)";
     let settings = settings(
         &database,
@@ -302,6 +310,7 @@ async fn an_outer_join_has_nulls(which: Which) {
             ("query", query),
         ],
     );
+
     let records = poll(&mut *source(&settings, &SourceOffsets::new()).await, 2).await;
     assert_eq!(values(&records, "name"), ["Ada", "null"]);
     assert!(

@@ -131,6 +131,7 @@ impl Database {
                         .unwrap_or_else(|error| panic!("{sql}: {error}"));
                     return Vec::new();
                 }
+
                 let mut statement = connection.prepare(sql).unwrap();
                 let count = statement.column_count();
                 let text = |value: rusqlite::types::Value| match value {
@@ -140,6 +141,7 @@ impl Database {
                     rusqlite::types::Value::Text(value) => value,
                     rusqlite::types::Value::Blob(value) => format!("{value:?}"),
                 };
+
                 let row = |row: &rusqlite::Row<'_>| {
                     Ok((0..count)
                         .map(|index| text(row.get(index).unwrap()))

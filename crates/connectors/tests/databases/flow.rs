@@ -50,6 +50,7 @@ async fn a_misspelled_mask_of_a_table_without_rows_is_refused() {
             ("transforms.mask.type", "MaskField$Value"),
             ("transforms.mask.fields", field),
         ];
+
         let own = database
             .settings()
             .into_iter()
@@ -60,6 +61,7 @@ async fn a_misspelled_mask_of_a_table_without_rows_is_refused() {
             .chain(own)
             .collect();
         settings.insert("name".to_owned(), "a".to_owned());
+
         let infos = worker.validate(&settings).await.unwrap();
         let errors: Vec<_> = infos
             .configs
@@ -67,6 +69,7 @@ async fn a_misspelled_mask_of_a_table_without_rows_is_refused() {
             .flat_map(|info| &info.value.errors)
             .collect();
         let created = worker.create("a", settings, Target::Stopped).await;
+
         if is_right {
             assert!(errors.is_empty(), "{errors:?}");
             created.unwrap();
@@ -93,6 +96,7 @@ async fn the_manuals_example_copies_rows() {
     .await;
     from.run("INSERT INTO users (name, email) VALUES ('Ada', 'ada@example.org'), ('Bob', 'bob@example.org')")
         .await;
+
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let folder = tempfile::tempdir().unwrap();
     let worker: Settings = [
@@ -112,6 +116,7 @@ async fn the_manuals_example_copies_rows() {
     ]
     .map(|(key, value)| (key.to_owned(), value))
     .into();
+
     let connect = Connect::start(Catalogue::new(mainstem_connectors::all()), &worker).unwrap();
     for (name, mut config) in posted() {
         let database = if name == "shop" { &from } else { &to };
@@ -125,6 +130,7 @@ async fn the_manuals_example_copies_rows() {
         }
         connect.put(&name, config).await.unwrap();
     }
+
     let deadline = Instant::now() + Duration::from_secs(60);
     let expected = ["1|Ada||shop", "2|Bob||shop"];
     loop {
@@ -138,6 +144,7 @@ async fn the_manuals_example_copies_rows() {
                     .await
             }
         };
+
         if rows == expected {
             break;
         }
@@ -180,6 +187,7 @@ async fn numbers_of_plain_json_keep_their_digits() {
     database
         .run(r#"INSERT INTO lines (line) VALUES ('{"n": 1.123456789012345678, "x": 0.10000000000000001}')"#)
         .await;
+
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let worker = worker(&broker, &[("value.converter.schemas.enable", "false")]);
     let source = [
@@ -193,6 +201,7 @@ async fn numbers_of_plain_json_keep_their_digits() {
         ("transforms.line.field", "line"),
     ];
     worker.put("in", config(&database, &source)).await.unwrap();
+
     let sink = [
         ("connector.class", "JdbcSink"),
         ("topics", "lines"),
@@ -220,6 +229,7 @@ async fn a_bad_row_does_not_make_a_bulk_source_repeat_the_rows_before_it() {
             ("topic.prefix", mode),
         ];
         worker.put(mode, config(&database, &source)).await.unwrap();
+
         let mut trace = None;
         until(async || {
             trace = worker
@@ -232,6 +242,7 @@ async fn a_bad_row_does_not_make_a_bulk_source_repeat_the_rows_before_it() {
             trace.is_some()
         })
         .await;
+
         let trace = trace.unwrap();
         assert!(trace.contains("`cheap`"), "{trace}");
         assert_eq!(
@@ -256,6 +267,7 @@ async fn a_worker_can_show_passwords_for_a_backup() {
             ("connection.password", "secret"),
         ],
     );
+
     for (more, expected) in [
         (&[][..], "[hidden]"),
         (&[("rest.hide.passwords", "false")], "secret"),

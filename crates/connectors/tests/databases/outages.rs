@@ -106,6 +106,7 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
             writing.store(false, Ordering::Relaxed);
             (done, quiet) = (true, Instant::now());
         }
+
         match task.poll(ByteCount::mib(1)).await {
             Ok(records) if records.is_empty() => {}
             Ok(records) => {
@@ -121,6 +122,7 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
                         .as_i64()
                         .unwrap()
                 }));
+
                 if !replaced && seen.len() > 150 {
                     // A worker dies: the next task begins at the last offsets that were committed.
                     replaced = true;
@@ -186,6 +188,7 @@ async fn a_sink_writes_each_record_once(kind: Kind) {
     let mut task = sink(&settings(&database, &more)).await;
     let striking = tokio::spawn(strike(server, 3, Duration::from_millis(300)));
     let mut offset = 0;
+
     while offset < COUNT || !striking.is_finished() {
         let value =
             |number: i64| Data::new(Arc::clone(&schema), Value::Struct([number.into()].into()));
@@ -196,6 +199,7 @@ async fn a_sink_writes_each_record_once(kind: Kind) {
         assert!(reply.rejected.is_empty(), "{:?}", reply.rejected);
         offset += 1_000;
     }
+
     let found = database
         .rows("SELECT count(*), count(DISTINCT number), max(number) FROM events")
         .await;
@@ -223,11 +227,13 @@ async fn a_sink_gives_up_after_its_retries() {
     database.run("CREATE TABLE events (number bigint)").await;
     let mut task = sink(&settings(&database, &[("max.retries", "2")])).await;
     server.kill();
+
     let value = Data::schemaless(Value::map([("number", 1)]));
     let records = [record("events", 0, Data::null(), value)];
     for _ in 0..2 {
         assert!(task.put(&records).await.unwrap_err().is_retriable());
     }
+
     let error = task.put(&records).await.unwrap_err();
     assert!(
         !error.is_retriable() && error.to_string().contains("gave up after 3 attempts"),

@@ -252,6 +252,7 @@ async fn validate(which: Which, all: &[Published]) {
     for table in TABLES {
         database.run(table).await;
     }
+
     let own = database.settings();
     let url = own
         .iter()
@@ -263,6 +264,7 @@ async fn validate(which: Which, all: &[Published]) {
         in_address(USER),
         in_address(PASSWORD)
     );
+
     // A check of a sink looks for records.
     let broker = testkit::TestBroker::with(&[]);
     let settings = [("bootstrap.servers".to_owned(), broker.address().to_string())].into();

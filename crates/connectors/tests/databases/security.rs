@@ -61,6 +61,7 @@ async fn certificates(kind: Kind, mode: &str, roots: &str) {
         server,
         "req -new -key key.pem -out request.pem -subj /CN=localhost",
     );
+
     for (line, trusted, is_valid) in [
         // Version 1, with OpenSSL before 3.2.
         (SIGN.to_owned(), "root.pem", true),
@@ -83,6 +84,7 @@ async fn certificates(kind: Kind, mode: &str, roots: &str) {
             }
             Kind::Mariadb => database.run("FLUSH SSL").await,
         }
+
         for (host, level, file, expected) in [
             ("localhost", "verify-full", trusted, is_valid),
             ("127.0.0.1", "verify-full", trusted, false),
@@ -93,6 +95,7 @@ async fn certificates(kind: Kind, mode: &str, roots: &str) {
             let parameters = format!("{mode}={level}&{roots}=FOLDER/{file}");
             eventually(&database, host, &parameters, expected).await;
         }
+
         assert_eq!(
             connect(&database, "127.0.0.1", "", &[]).await,
             [""; 0],
@@ -157,6 +160,7 @@ async fn each_method_of_pg_hba_conf_logs_in() {
         std::fs::Permissions::from_mode(0o644),
     )
     .unwrap();
+
     let rules = [
         ("host", "md5"),
         ("host", "password"),
@@ -164,6 +168,7 @@ async fn each_method_of_pg_hba_conf_logs_in() {
         ("hostssl", "cert"),
     ];
     let mut file = "host all tester all scram-sha-256\n".to_owned();
+
     for (connection, method) in rules {
         database
             .run(&format!(
@@ -172,6 +177,7 @@ async fn each_method_of_pg_hba_conf_logs_in() {
             .await;
         file += &format!("{connection} all by_{method} all {method}\n");
     }
+
     std::fs::write(server.file("data/pg_hba.conf"), file).unwrap();
     database
         .run(&format!(
@@ -181,6 +187,7 @@ async fn each_method_of_pg_hba_conf_logs_in() {
         .await;
     server.kill();
     server.begin();
+
     for (user, password, parameters, expected) in [
         ("by_md5", "x", "", true),
         ("by_md5", "y", "", false),
@@ -226,12 +233,14 @@ async fn a_user_with_another_plugin_logs_in() {
             .run("CREATE USER other IDENTIFIED VIA ed25519 USING PASSWORD('x')")
             .await;
     }
+
     let Database::Server { name, .. } = &database else {
         unreachable!("it is on a server")
     };
     database
         .run(&format!("GRANT SELECT ON {name}.* TO other"))
         .await;
+
     let verified = format!("sslMode=VERIFY_CA&serverSslCert=FOLDER/{ISSUER}");
     // The first login fills the cache of `caching_sha2_password`.
     for (parameters, password) in [

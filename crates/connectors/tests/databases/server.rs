@@ -97,6 +97,7 @@ impl Server {
             format!("\"{USER}\" \"{}\"\n", PASSWORD.replace('"', "\"\"")),
         )
         .unwrap();
+
         let settings = format!(
             "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
              auth_type = scram-sha-256\nauth_file = users\nauth_user = {USER}\npool_mode = {mode}\nserver_round_robin = 1\n\
@@ -133,12 +134,14 @@ impl Server {
             pooler: None,
         };
         server.write_certificates();
+
         if is_root() {
             let owner = number_of(server.user());
             for path in [server.folder.path(), &server.file(KEY)] {
                 chown(path, Some(owner), None).unwrap();
             }
         }
+
         server.initialise(primary);
         server.begin();
         server
@@ -198,6 +201,7 @@ impl Server {
                 "--clear-groups",
             ]);
         }
+
         command
             .arg("--")
             .arg(program)
@@ -295,6 +299,7 @@ impl Server {
                     .arg("-D")
                     .arg(self.data())
                     .args(["-p", &self.port.to_string()]);
+
                 // The machine itself does not fail in these tests, so nothing need reach the disk.
                 for setting in [
                     "listen_addresses=127.0.0.1",
@@ -304,6 +309,7 @@ impl Server {
                 ] {
                     command.args(["-c", setting]);
                 }
+
                 command.arg("-c").arg(format!(
                     "ssl_cert_file={}",
                     self.file(CERTIFICATE).display()
@@ -327,6 +333,7 @@ impl Server {
                 command
                     .arg(format!("--port={}", self.port))
                     .arg(self.temporary_folder());
+
                 let files = [
                     ("socket", "socket"),
                     ("init-file", "secret"),
@@ -340,6 +347,7 @@ impl Server {
             }
         };
         command.args(&self.options);
+
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut child = None;
         while !self.answers() {
@@ -445,6 +453,7 @@ fn start(command: &mut Command) -> Child {
         });
         Mutex::new(sender)
     });
+
     let mut copy = Command::new(command.get_program());
     copy.args(command.get_args()).stdin(Stdio::null());
     if let Some(folder) = command.get_current_dir() {
@@ -452,6 +461,7 @@ fn start(command: &mut Command) -> Child {
         let log = fs::File::create(folder.join("log")).unwrap();
         copy.stdout(log.try_clone().unwrap()).stderr(log);
     }
+
     let (answer, child) = mpsc::channel();
     STARTER.lock().unwrap().send((copy, answer)).unwrap();
     child.recv().unwrap().unwrap()

@@ -27,6 +27,7 @@ async fn rows_go_through_a_pooler_that_forgets_each_transaction() {
     database
         .run("CREATE TYPE mood AS ENUM ('müde'); CREATE TABLE users (id serial primary key, mood mood)")
         .await;
+
     let mut writer = sink(&settings(
         &database,
         &[
@@ -36,6 +37,7 @@ async fn rows_go_through_a_pooler_that_forgets_each_transaction() {
         ],
     ))
     .await;
+
     let mut reader = source(
         &settings(&database, &[("mode", "incrementing")]),
         &SourceOffsets::new(),
@@ -59,6 +61,7 @@ async fn a_query_may_take_longer_than_the_statement_timeout() {
     let role =
         "CREATE ROLE hurried LOGIN PASSWORD 'x'; ALTER ROLE hurried SET statement_timeout = '3s'";
     database.run(role).await;
+
     let query = "SELECT id, pg_sleep(0.001)::text AS slow FROM generate_series(1, 3000) id";
     let more = [
         ("mode", "bulk"),
@@ -67,6 +70,7 @@ async fn a_query_may_take_longer_than_the_statement_timeout() {
         ("connection.user", "hurried"),
         ("connection.password", "x"),
     ];
+
     let mut task = source(&settings(&database, &more), &SourceOffsets::new()).await;
     assert_eq!(
         values(&poll(&mut *task, 3000).await, "id"),
@@ -146,6 +150,7 @@ async fn statements_fit_the_largest_packet() {
     database
         .run("CREATE TABLE pages (id int, text longtext)")
         .await;
+
     let page = |id: i64| {
         json(
             "pages",
@@ -159,6 +164,7 @@ async fn statements_fit_the_largest_packet() {
             ],
         )
     };
+
     let mut task = sink(&settings(
         &database,
         &[("errors.tolerance", "all"), ("max.retries", "0")],
@@ -190,6 +196,7 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
     database
         .run("CREATE TABLE users (id int, changed timestamp not null)")
         .await;
+
     let Database::Server { name, .. } = &database else {
         unreachable!("it is on a server")
     };
@@ -200,6 +207,7 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
         ]
         .into(),
     );
+
     for (zone, stored, expected) in [
         ("-05:00", NOON + 5 * HOUR, &["2", "3"][..]),
         ("-05:00", NOON, &["1", "2", "3"]),
@@ -213,6 +221,7 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
                 "SET time_zone = '{zone}'; DELETE FROM users; INSERT INTO users VALUES {rows}"
             ))
             .await;
+
         let session = format!("time_zone='{zone}'");
         let settings = settings(
             &database,
@@ -222,6 +231,7 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
                 ("connection.sessionVariables", &session),
             ],
         );
+
         let from = [(
             Arc::clone(&partition),
             [("timestamp".to_owned(), stored.into())].into(),
@@ -234,6 +244,7 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
             "2024-05-01T16:00:00.000Z"
         );
         assert_eq!(offsets(&records)[&partition]["timestamp"], NOON + 4 * HOUR);
+
         // Its own positions repeat nothing.
         database
             .run(&format!(

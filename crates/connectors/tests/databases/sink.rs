@@ -114,6 +114,7 @@ async fn tables(which: Which, expected: &str) {
         }
         Arc::new(schema.build().unwrap())
     };
+
     let row = |more: bool| {
         let mut row = vec![
             Value::Int8(1),
@@ -130,6 +131,7 @@ async fn tables(which: Which, expected: &str) {
         row.extend(more.then(|| "new".into()));
         Data::new(schema(more), Value::Struct(row.into()))
     };
+
     let mut task = sink(&settings(
         &database,
         &[("auto.create", "true"), ("auto.evolve", "true")],
@@ -138,6 +140,7 @@ async fn tables(which: Which, expected: &str) {
     let records =
         [false, true].map(|more| record("things", i64::from(more), Data::null(), row(more)));
     put(&mut *task, &records).await.unwrap();
+
     let found = database
         .rows("SELECT a, b, c, d, e, f, g, h, i, j, later FROM things ORDER BY later IS NULL DESC")
         .await;
@@ -195,6 +198,7 @@ async fn names_and_letters(which: Which) {
         .unwrap();
         record("eu.shop.words.v1", offset, Data::null(), value)
     };
+
     let upsert = [
         ("insert.mode", "upsert"),
         ("pk.mode", "record_value"),
@@ -202,6 +206,7 @@ async fn names_and_letters(which: Which) {
         ("auto.create", "true"),
         ("auto.evolve", "true"),
     ];
+
     let records = [
         word(0, "ä", "日本 😀"),
         word(1, "a", "small"),
@@ -223,10 +228,12 @@ async fn names_and_letters(which: Which) {
             "{which:?} {format}"
         );
     }
+
     // The table has the character set of the server, and the new column has not.
     database
         .run("CREATE TABLE words (id varchar(9) primary key)")
         .await;
+
     let more = [&upsert[..], &[("table.name.format", "words")]].concat();
     put(
         &mut *sink(&settings(&database, &more)).await,
@@ -248,6 +255,7 @@ async fn unique_columns(which: Which) {
     database
         .run("CREATE TABLE users (id integer primary key, name varchar(50) unique)")
         .await;
+
     let settings = |more: &[(&'static str, &'static str)]| {
         let all = [&[("errors.tolerance", "all"), ("pk.fields", "id")], more].concat();
         settings(&database, &all)
@@ -264,6 +272,7 @@ async fn unique_columns(which: Which) {
         user(3, 2, "Ada"),
         user(4, 1, "Ann"),
     ];
+
     let reply = put(&mut *task, &records).await.unwrap();
     let rejected: Vec<usize> = reply.rejected.iter().map(|(index, _)| *index).collect();
     assert_eq!(rejected, [2, 3], "{which:?} {:?}", reply.rejected);
@@ -289,6 +298,7 @@ async fn repeated_keys(which: Which) {
             format!("v{offset}")
         }
     };
+
     let records: Vec<_> = ids
         .zip(0..)
         .map(|(id, offset)| user(offset, id, &name(offset)))
@@ -298,6 +308,7 @@ async fn repeated_keys(which: Which) {
         database
             .run("CREATE TABLE users (id integer primary key, name varchar(50) CHECK (name <> 'bad'))")
             .await;
+
         let upsert = [
             ("insert.mode", "upsert"),
             ("pk.mode", "record_key"),
@@ -318,6 +329,7 @@ async fn repeated_keys(which: Which) {
             expected,
             "{which:?}"
         );
+
         let last: Vec<_> = (0..40)
             .map(|id| format!("{id}|v{}", if id < 20 { 44 + id } else { id }))
             .collect();
@@ -345,6 +357,7 @@ async fn triggers(which: Which, function: &str, trigger: &str) {
     {
         database.run(sql).await;
     }
+
     let mut task = sink(&settings(&database, &[("errors.tolerance", "all")])).await;
     let reply = put(
         &mut *task,
@@ -355,6 +368,7 @@ async fn triggers(which: Which, function: &str, trigger: &str) {
     let [(1, error)] = &reply.rejected[..] else {
         panic!("{which:?} {:?}", reply.rejected)
     };
+
     assert!(error.to_string().contains("no such name"), "{error}");
     assert_eq!(
         database
@@ -399,6 +413,7 @@ async fn schemaless(which: Which) {
             ("seen", seen),
         ]))
     };
+
     let mut task = sink(&settings(&database, &[("errors.tolerance", "all")])).await;
     let records = [
         record("users", 0, Data::null(), json(1, "Ada".into())),
@@ -412,11 +427,13 @@ async fn schemaless(which: Which) {
         record("users", 3, Data::null(), json(i64::MAX, "large".into())),
         record("users", 4, Data::null(), Data::schemaless("text")),
     ];
+
     let mut reply = put(&mut *task, &records).await.unwrap();
     // SQLite's columns take any integer.
     reply
         .rejected
         .retain(|(index, _)| which != Which::Sqlite || *index != 3);
+
     let rejected: Vec<String> = reply
         .rejected
         .iter()
@@ -434,6 +451,7 @@ async fn schemaless(which: Which) {
         let expected = "3 record 3 of users-0: field `id`: the value `9223372036854775807` does not fit the type integer";
         assert_eq!(rejected[1], expected);
     }
+
     assert!(
         rejected
             .last()
@@ -441,10 +459,12 @@ async fn schemaless(which: Which) {
             .contains("is `text`, not an object"),
         "{rejected:?}"
     );
+
     let rows = database
         .rows("SELECT id, name, price FROM users WHERE id < 5 ORDER BY id")
         .await;
     assert_eq!(rows, ["1|Ada|1.25", "2|{\"first\":\"Bob\"}|1.25"]);
+
     let seen = database.rows("SELECT DISTINCT seen FROM users").await;
     assert!(
         seen.len() == 1 && seen[0].starts_with("2026-12-23 10:00:00"),
@@ -468,6 +488,7 @@ async fn after_a_rejected_record_only_a_tolerant_sink_writes() {
         database
             .run("CREATE TABLE users (id integer primary key, name text)")
             .await;
+
         let mut task = sink(&settings(&database, &[("errors.tolerance", tolerance)])).await;
         let reply = put(
             &mut *task,
@@ -492,6 +513,7 @@ async fn a_record_with_a_field_more_is_rejected_alone() {
     database
         .run("CREATE TABLE users (id integer primary key, name text)")
         .await;
+
     let mut task = sink(&settings(&database, &[("errors.tolerance", "all")])).await;
     let more = Data::schemaless(Value::map([
         ("id", Value::from(2)),
@@ -506,6 +528,7 @@ async fn a_record_with_a_field_more_is_rejected_alone() {
     let [(1, error)] = &reply.rejected[..] else {
         panic!("{:?}", reply.rejected)
     };
+
     let expected = "record 1 of users-0: table `users` has no column for `shoe`; add them";
     assert!(error.to_string().starts_with(expected), "{error}");
     assert_eq!(
@@ -526,6 +549,7 @@ async fn sqlite_loses_no_digits() {
             .unwrap();
         Arc::new(schema)
     };
+
     let row = |scale, number: &str| {
         let number: Decimal = number.parse().unwrap();
         let number = number.with_scale(scale).unwrap();
@@ -536,6 +560,7 @@ async fn sqlite_loses_no_digits() {
             Data::new(schema(scale), Value::Struct(vec![number.into()].into())),
         )
     };
+
     let mut task = sink(&settings(&database, &[("auto.create", "true")])).await;
     put(&mut *task, &[row(127, "1.000000000000000001")])
         .await
@@ -545,6 +570,7 @@ async fn sqlite_loses_no_digits() {
         ["1.000000000000000001"]
     );
     database.run("DROP TABLE prices").await;
+
     let mut task = sink(&settings(&database, &[("auto.create", "true")])).await;
     let reply = put(&mut *task, &[row(2, "123456789012345678.25")])
         .await

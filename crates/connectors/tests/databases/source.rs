@@ -22,6 +22,7 @@ async fn types(which: Which, table: &str, row: &str, schema: &str, values: &str)
     database
         .run(&format!("INSERT INTO things VALUES ({row})"))
         .await;
+
     let settings = settings(&database, &[("mode", "bulk")]);
     let mut task = source(&settings, &SourceOffsets::new()).await;
     let records = poll(&mut *task, 1).await;
@@ -117,6 +118,7 @@ async fn modes(which: Which) {
                 "CREATE TABLE users (id int not null primary key, changed {time} not null)"
             ))
             .await;
+
         let insert = async |id: u32| {
             database
                 .run(&format!(
@@ -124,6 +126,7 @@ async fn modes(which: Which) {
                 ))
                 .await;
         };
+
         for id in 1..=3 {
             insert(id).await;
         }
@@ -136,6 +139,7 @@ async fn modes(which: Which) {
         let mut task = source(&settings, &SourceOffsets::new()).await;
         let records = poll(&mut *task, 3).await;
         assert_eq!(values(&records, "id"), ["1", "2", "3"], "{which:?} {mode}");
+
         let mut last = records.last().unwrap().offset.clone().unwrap();
         assert_eq!(
             last.remove("mainstem_history").is_some(),
@@ -149,6 +153,7 @@ async fn modes(which: Which) {
             "{which:?} {mode}"
         );
         insert(5).await;
+
         let mut next = source(&settings, &offsets(&records)).await;
         assert_eq!(
             values(&poll(&mut *next, 2).await, "id"),
@@ -183,6 +188,7 @@ async fn the_counter_of_another_column_shows_no_loss(which: Which) {
             "CREATE TABLE outbox (id {id}, n int NOT NULL); INSERT INTO outbox (n) VALUES (1), (100)"
         ))
         .await;
+
     let settings = settings(
         &database,
         &[("mode", "incrementing"), ("incrementing.column.name", "n")],
@@ -209,6 +215,7 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
         "serial PRIMARY KEY"
     };
     let create = format!("CREATE TABLE outbox (id {id}, n int)");
+
     for (change, expected) in [
         ("DELETE FROM outbox WHERE id > 1", Some(0)),
         ("DELETE FROM outbox", Some(0)),
@@ -221,6 +228,7 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
                 "{create}; INSERT INTO outbox (n) VALUES (1), (2), (3)"
             ))
             .await;
+
         let settings = settings(
             &database,
             &[("mode", "incrementing"), ("incrementing.column.name", "id")],
@@ -231,6 +239,7 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
         database
             .run(&format!("{change}; INSERT INTO outbox (n) VALUES (4)"))
             .await;
+
         let mut task = source(&settings, &stored).await;
         if expected.is_none() {
             let error = task.poll(ByteCount::mib(1)).await.unwrap_err();
@@ -239,6 +248,7 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
             task.accept_losses(&accepted);
             task.start(&stored).await.unwrap();
         }
+
         assert_eq!(values(&poll(&mut *task, 1).await, "n"), ["4"], "{change}");
         assert_eq!(
             task.progress().warnings.len(),
@@ -259,6 +269,7 @@ async fn the_counter_of_sqlite_is_found_in_any_case() {
             "{create}; INSERT INTO outbox (n) VALUES (1), (2), (3)"
         ))
         .await;
+
     let settings = settings(
         &database,
         &[("mode", "incrementing"), ("incrementing.column.name", "ID")],
@@ -266,10 +277,12 @@ async fn the_counter_of_sqlite_is_found_in_any_case() {
     let stored = offsets_before_a_restart(
         &poll(&mut *source(&settings, &SourceOffsets::new()).await, 3).await,
     );
+
     // Only the counter tells this restore from a deletion.
     database
         .run("DELETE FROM outbox WHERE n > 1; UPDATE sqlite_sequence SET seq = 1")
         .await;
+
     let error = source(&settings, &stored)
         .await
         .poll(ByteCount::mib(1))
@@ -300,6 +313,7 @@ async fn a_query_that_fails_only_for_old_rows_goes_on() {
     database
         .run("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
         .await;
+
     let query = ("query", "SELECT id, 1 / n AS share FROM t");
     let settings = settings(
         &database,
@@ -309,6 +323,7 @@ async fn a_query_that_fails_only_for_old_rows_goes_on() {
             query,
         ],
     );
+
     let mut task = source(&settings, &SourceOffsets::new()).await;
     poll(&mut *task, 1).await;
     database
@@ -329,6 +344,7 @@ async fn an_offset_without_a_history_stays_until_a_row_is_read() {
     database
         .run("CREATE TABLE t (id integer PRIMARY KEY); INSERT INTO t VALUES (1)")
         .await;
+
     let settings = settings(
         &database,
         &[("mode", "incrementing"), ("incrementing.column.name", "id")],
@@ -339,6 +355,7 @@ async fn an_offset_without_a_history_stays_until_a_row_is_read() {
             .values_mut()
             .all(|offset| offset.remove("mainstem_history").is_some())
     );
+
     let mut task = source(&settings, &stored).await;
     nothing(&mut *task).await;
     assert_eq!(task.take_positions(), SourceOffsets::new());
@@ -355,10 +372,12 @@ async fn rows_that_commit_late_are_not_missed() {
         let database = Database::new(Which::Postgres).await;
         let table = "CREATE TABLE users (id serial primary key, changed timestamptz not null default now())";
         database.run(table).await;
+
         // The connector needs no right but to read.
         let grant =
             format!("CREATE ROLE {user} LOGIN PASSWORD 'x'; GRANT SELECT ON users TO {user}");
         database.run(&grant).await;
+
         let login = [("connection.user", user), ("connection.password", "x")];
         let columns = [
             [("mode", mode), ("timestamp.column.name", "changed")],
@@ -378,6 +397,7 @@ async fn rows_that_commit_late_are_not_missed() {
             ["1", "2"],
             "{mode}"
         );
+
         // A transaction that only reads holds back nothing but times, which it may still write.
         slow.batch_execute("BEGIN; SELECT count(*) FROM users")
             .await
@@ -410,6 +430,7 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
         let Database::Server { name, .. } = &database else {
             panic!("it is a server")
         };
+
         let copy = Database::Server {
             server: &STANDBY,
             name: name.clone(),
@@ -431,6 +452,7 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
             }
         };
         replayed().await;
+
         let columns = [("mode", mode), ("timestamp.column.name", "changed")];
         let mut task = source(&settings(&copy, &columns), &SourceOffsets::new()).await;
         let slow = database.postgres().await;
@@ -440,6 +462,7 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
         for _ in 0..2 {
             database.run("INSERT INTO users DEFAULT VALUES").await;
         }
+
         replayed().await;
         nothing(&mut *task).await;
         nothing(&mut *task).await;
@@ -449,12 +472,14 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
             ["1", "2", "3"],
             "{mode}"
         );
+
         // A transaction can draw its number long before its first change. The standby learns of it with the next commit.
         slow.batch_execute("BEGIN; SELECT nextval('users_id_seq')")
             .await
             .unwrap();
         database.run("INSERT INTO users DEFAULT VALUES").await;
         replayed().await;
+
         let late = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
             slow.batch_execute("INSERT INTO users VALUES (4)")
@@ -464,6 +489,7 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
             tokio::time::sleep(Duration::from_millis(1500)).await;
             slow.batch_execute("COMMIT").await.unwrap();
         };
+
         let (records, ()) = tokio::join!(poll(&mut *task, 3), late);
         assert_eq!(values(&records, "id"), ["4", "5", "6"], "{mode}");
     }
@@ -477,6 +503,7 @@ async fn a_delay_lets_late_rows_in() {
     database
         .run("CREATE TABLE users (id int primary key auto_increment, name text)")
         .await;
+
     let delay = [
         ("mode", "incrementing"),
         ("timestamp.delay.interval.ms", "1500"),
@@ -505,18 +532,21 @@ async fn names_without_a_table_are_awaited() {
         .run("CREATE TABLE users (id integer primary key); CREATE VIEW people AS SELECT * FROM users")
         .await;
     database.run("INSERT INTO users VALUES (1)").await;
+
     let columns = [
         ("mode", "incrementing"),
         ("table.whitelist", "users,orders,people"),
     ];
     let mut task = source(&settings(&database, &columns), &SourceOffsets::new()).await;
     assert_eq!(values(&poll(&mut *task, 1).await, "id"), ["1"]);
+
     let expected =
         "the table `orders`, which does not exist; VIEW in table.types, as `people` is one";
     assert_eq!(task.waits_for().as_deref(), Some(expected));
     database
         .run("CREATE TABLE orders (id integer primary key)")
         .await;
+
     let columns = [
         ("mode", "incrementing"),
         ("table.whitelist", "users,orders"),
@@ -533,6 +563,7 @@ async fn a_second_ends_before_its_rows_are_read() {
     database
         .run("CREATE TABLE users (id integer primary key, changed text not null)")
         .await;
+
     let columns = [
         ("mode", "timestamp"),
         ("timestamp.column.name", "changed"),
@@ -548,6 +579,7 @@ async fn a_second_ends_before_its_rows_are_read() {
             tokio::time::sleep(Duration::from_millis(60)).await;
         }
     };
+
     let (records, ()) = tokio::join!(poll(&mut *task, COUNT), writing);
     let expected: Vec<String> = (0..COUNT).map(|id| id.to_string()).collect();
     assert_eq!(values(&records, "id"), expected);
@@ -566,6 +598,7 @@ async fn rows_with_the_same_time_are_not_separated() {
             ))
             .await;
     }
+
     let columns = [
         ("mode", "timestamp"),
         ("timestamp.column.name", "changed"),
@@ -585,6 +618,7 @@ async fn rows_with_the_same_time_are_not_separated() {
             vec![true, false, false]
         )
     );
+
     let mut next = source(&settings, &offsets(&records)).await;
     assert_eq!(
         values(&poll(&mut *next, 4).await, "id"),
@@ -601,11 +635,13 @@ async fn a_row_that_no_record_can_hold_is_not_passed() {
     database
         .run("INSERT INTO prices VALUES (1, 1.5), (2, 'cheap'), (3, 3.5)")
         .await;
+
     let settings = settings(
         &database,
         &[("mode", "incrementing"), ("incrementing.column.name", "id")],
     );
     let mut from = SourceOffsets::new();
+
     // A task that starts again after the failure meets the row again.
     for expected in [&["1"][..], &[]] {
         let mut task = source(&settings, &from).await;
@@ -622,6 +658,7 @@ async fn a_row_that_no_record_can_hold_is_not_passed() {
             "{error}"
         );
         from.extend(offsets(&records));
+
         // A worker that may skip the row polls again.
         assert_eq!(values(&poll(&mut *task, 1).await, "id"), ["3"]);
     }
@@ -636,6 +673,7 @@ async fn rows_from_the_future_wait_for_their_time() {
     database
         .run("INSERT INTO users VALUES (1, '2025-12-23 10:00:00'), (2, '9000-01-01 00:00:00')")
         .await;
+
     let columns = [("mode", "timestamp"), ("timestamp.column.name", "changed")];
     let mut task = source(&settings(&database, &columns), &SourceOffsets::new()).await;
     assert_eq!(values(&poll(&mut *task, 1).await, "id"), ["1"]);
@@ -644,6 +682,7 @@ async fn rows_from_the_future_wait_for_their_time() {
         .await;
     assert_eq!(values(&poll(&mut *task, 1).await, "id"), ["3"]);
     nothing(&mut *task).await;
+
     let awaited = task.waits_for().unwrap();
     assert!(
         awaited.contains("table `users`, 9000-01-01 00:00:00") && awaited.contains("db.timezone"),
@@ -672,6 +711,7 @@ async fn what_is_only_shown_is_read_once() {
         let TaskPlugin::Source(create) = &plugin.task else {
             panic!("it is a source")
         };
+
         let mut task = create(&plugin.connector.definition.parse(&tasks[0]).unwrap()).unwrap();
         task.will_be_shown();
         task.start(&SourceOffsets::new()).await.unwrap();
@@ -701,6 +741,7 @@ async fn times_without_end_and_before_christ_are_copied() {
             "INSERT INTO contracts VALUES (2, '0044-03-15 BC', '12000-01-01 UTC', '0044-03-15 BC')",
         )
         .await;
+
     let more = [
         ("mode", "bulk"),
         ("table.whitelist", "contracts"),
@@ -721,6 +762,7 @@ async fn times_without_end_and_before_christ_are_copied() {
     )
     .await
     .unwrap();
+
     let rows = database
         .rows("SELECT id, since, until AT TIME ZONE 'UTC', day FROM copies ORDER BY id")
         .await;
@@ -735,6 +777,7 @@ async fn days_that_are_none_become_what_the_address_says() {
     database
         .run("CREATE TABLE visits (id int primary key, day datetime not null)")
         .await;
+
     // Only an old table or a lenient server has such days.
     let mut connection = database.mariadb().await;
     connection.query_drop("SET sql_mode = ''").await.unwrap();
@@ -742,6 +785,7 @@ async fn days_that_are_none_become_what_the_address_says() {
         .query_drop("INSERT INTO visits VALUES (1, '0000-00-00')")
         .await
         .unwrap();
+
     let copy = async |behavior: &str| {
         let mut settings = settings(&database, &[("mode", "bulk")]);
         let address = format!(
@@ -775,6 +819,7 @@ async fn queries_have_their_own_conditions() {
     database
         .run("INSERT INTO users VALUES (1, 'ada'), (2, 'bob'), (3, 'ann')")
         .await;
+
     let query = "SELECT id, upper(name) AS name FROM users WHERE name LIKE 'a%'";
     let mode = [
         ("query", query),
@@ -835,18 +880,21 @@ async fn settings_are_tried_on_postgres() {
     database
         .run("CREATE TABLE users (id int, changed timestamp, name text not null)")
         .await;
+
     let found = async |more: &[(&str, &str)]| {
         check(&source_plugin(), &settings(&database, more))
             .await
             .join("\n")
     };
     assert_eq!(found(&[("mode", "bulk")]).await, "");
+
     let id = [("mode", "incrementing"), ("incrementing.column.name", "id")];
     assert!(
         found(&id)
             .await
             .contains("public.users` has rows that would be missed if `id` is null")
     );
+
     let text = [
         ("mode", "incrementing"),
         ("incrementing.column.name", "name"),
@@ -870,6 +918,7 @@ async fn settings_are_tried_on_postgres() {
     database
         .run("CREATE VIEW names AS SELECT name FROM users")
         .await;
+
     let view = found(&[("mode", "bulk"), ("table.whitelist", "names")]).await;
     assert_eq!(
         view,
@@ -880,6 +929,7 @@ async fn settings_are_tried_on_postgres() {
             .await
             .contains(r#"relation "nowhere" does not exist"#)
     );
+
     let wrong = found(&[("mode", "bulk"), ("connection.password", "wr0ng-secret")]).await;
     assert!(
         wrong.starts_with("connection.user: ") && !wrong.contains("wr0ng"),
@@ -898,6 +948,7 @@ async fn decimals_of_any_length_keep_their_digits() {
     )
     .await;
     let records = poll(&mut *task, 1).await;
+
     let Some(Value::Decimal(price)) = records[0]
         .record
         .value
@@ -915,6 +966,7 @@ async fn tls(which: Which, cases: &[(&str, &str, bool)]) {
     let Database::Server { server, name } = &database else {
         unreachable!("it is on a server")
     };
+
     for (host, options, expected) in cases {
         let issuer = server.file(ISSUER);
         let stranger = server.file(STRANGER);

@@ -72,6 +72,7 @@ async fn published_configurations_are_valid() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("in.txt"), "one\n").unwrap();
     let place = folder.path().display().to_string();
+
     // A check of a sink looks for records.
     let broker = testkit::TestBroker::with(&[]);
     let settings = [("bootstrap.servers".to_owned(), broker.address().to_string())].into();
@@ -80,6 +81,7 @@ async fn published_configurations_are_valid() {
         &settings,
     )
     .unwrap();
+
     for published in PUBLISHED {
         let fill = |value: &str| value.replace("{dir}", &place);
         let mut settings: Settings = published

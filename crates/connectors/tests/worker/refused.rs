@@ -75,6 +75,7 @@ async fn settings_that_do_not_fit_each_other_are_refused() {
         else {
             panic!("{more:?} was accepted");
         };
+
         assert!(refusal.contains(reason), "{refusal}");
         let infos = worker.validate(&settings).await.unwrap();
         let errors = infos
@@ -112,6 +113,7 @@ async fn a_misspelled_mask_is_refused() {
             .into();
         worker.create(name, settings, Target::Stopped).await
     };
+
     let refusal = create("a", "usreid").await.unwrap_err().to_string();
     assert!(
         refusal.contains("no field usreid; did you mean userid?"),

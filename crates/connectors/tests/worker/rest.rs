@@ -57,6 +57,7 @@ fn ask(address: SocketAddr, call: &str, body: Option<&str>) -> Answer {
         "{call} HTTP/1.0\r\nHost: {address}\r\n{kind}Content-Length: {length}\r\n\r\n{body}"
     )
     .unwrap();
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -93,6 +94,7 @@ fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String
                     .and(definition["name"].as_str())
                     .map(str::to_owned)
             };
+
             let is_by_name = theirs.first().is_some_and(|first| name(first).is_some());
             if !is_by_name && theirs.len() != ours.len() {
                 found.push(format!(
@@ -101,6 +103,7 @@ fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String
                     theirs.len()
                 ));
             }
+
             for (number, entry) in theirs.iter().enumerate() {
                 let (label, ours) = match name(entry).filter(|_| is_by_name) {
                     Some(known) if is_absent(&known) => continue,
@@ -148,6 +151,7 @@ fn compare(entry: &Value, answer: &Answer, folder: &str, address: SocketAddr) ->
         }
         status => status.as_u64(),
     };
+
     if Some(answer.status) != expected {
         found.push(format!(
             "status {} instead of {expected:?}: {body:.300}",
@@ -201,6 +205,7 @@ fn answers_are_those_of_kafka_connect() {
             }
             std::thread::sleep(Duration::from_millis(5));
         };
+
         if !found.is_empty() {
             failures.push(format!(
                 "{call} {}\n  {}",

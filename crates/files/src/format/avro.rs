@@ -106,6 +106,7 @@ impl AvroReader {
         if read_array(&mut source)? != *MAGIC {
             return Err(invalid("the file is no Avro container file"));
         }
+
         let mut schema = String::new();
         let mut codec = "null".to_owned();
         let mut entries = 0..MAX_HEADER_ENTRIES;
@@ -127,6 +128,7 @@ impl AvroReader {
                 }
             }
         }
+
         let sync = read_array(&mut source)?;
         let decompress = decompressor(&codec).ok_or_else(|| {
             invalid(&format!(
@@ -153,16 +155,19 @@ impl AvroReader {
         if self.source.read(&mut first)? == 0 {
             return Ok(false);
         }
+
         self.block = Block::default();
         let count = read_long(&mut first.chain(&mut self.source))?;
         let compressed = read_bytes(&mut self.source)?;
         if read_array(&mut self.source)? != self.sync || count < 0 {
             return Err(damaged(&"its sync marker is wrong"));
         }
+
         if count.unsigned_abs() <= self.skipped {
             self.skipped -= count.unsigned_abs();
             return Ok(true);
         }
+
         let mut bytes = Vec::new();
         (self.decompress)(&compressed, &mut bytes).map_err(|error| damaged(&error))?;
         self.block = Block::decode(
@@ -203,6 +208,7 @@ impl Block {
         let mut at = 0;
         let mut end = 0;
         let mut total = 0;
+
         for _ in 0..count {
             let limit = max_record_values.min(max_values - total);
             let (record, values) = avro.read_next(&bytes, &mut end, limit).map_err(|error| {
@@ -219,6 +225,7 @@ impl Block {
                 at = end;
             }
         }
+
         if end != bytes.len() {
             return Err(damaged(&"its records do not have its length"));
         }
@@ -431,6 +438,7 @@ impl Writer for AvroWriter {
                 out,
             );
         }
+
         if self.count > 0 {
             let block = self
                 .codec

@@ -43,12 +43,14 @@ impl Charset {
         let number = ["cp", "ibm", "ms", "windows"]
             .iter()
             .find_map(|it| short.strip_prefix(it)?.parse().ok());
+
         if let Some((_, page)) = code_pages::CODE_PAGES
             .iter()
             .find(|(known, _)| Some(*known) == number)
         {
             return Some(Self::CodePage(page));
         }
+
         let label = match (short.as_str(), number) {
             ("utf8" | "usascii" | "ascii", _) => return Some(Self::Utf8),
             ("iso88591" | "latin1" | "l1", _) | (_, Some(819)) => return Some(Self::CodePage("")),
@@ -77,6 +79,7 @@ impl Charset {
             (_, Some(number @ 1250..=1258)) => &format!("windows-{number}"),
             _ => &name.replace('_', "-"),
         };
+
         let find = |label: &str| Encoding::for_label_no_replacement(label.as_bytes());
         find(label).or_else(|| find(&short)).map(Self::Standard)
     }

@@ -68,6 +68,7 @@ impl Codec {
         if let Some((_, codec)) = MAGIC.iter().find(|(magic, _)| head.starts_with(magic)) {
             return Ok(Some(*codec));
         }
+
         let (stem, named) = split_ending(&input.name);
         let decodes = |codec: &Self| {
             let start = codec.decoder(Box::new(input.stream(0)));
@@ -89,9 +90,11 @@ impl Codec {
                 .find(decodes),
             _ => None,
         };
+
         if let Some(outage) = input.outage() {
             return Err(io::Error::other(outage).into());
         }
+
         // Downloads often undo gzip and keep the name.
         if found.is_none() && named.is_some_and(|it| it != Self::Gzip) {
             return Err(Fault::Invalid(format!(

@@ -82,12 +82,14 @@ impl CsvReader {
         let line = self.text.lines + 1;
         let invalid = |reason: &str| Fault::Invalid(format!("line {line}: {reason}"));
         let mut first = vec![String::new(); self.cells.len()];
+
         if self.options.has_header {
             if row.is_malformed {
                 return Err(invalid(
                     "the header has a quote that is not closed, or text behind one",
                 ));
             }
+
             let text =
                 str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| invalid(NOT_UTF8))?;
             if text.contains('\0') && self.dialect().separator != [0] {
@@ -95,6 +97,7 @@ impl CsvReader {
                     "the header has zero bytes, so the file is damaged or in another character set",
                 ));
             }
+
             first = self
                 .cells
                 .iter()
@@ -102,6 +105,7 @@ impl CsvReader {
                 .collect();
             self.pass(&row);
         }
+
         let layout = Layout::new(&self.options, first).map_err(|reason| invalid(&reason))?;
         if !layout.ignored.is_empty() {
             self.text.input.note(&format!(
@@ -109,6 +113,7 @@ impl CsvReader {
                 super::excerpt(&layout.ignored.join(", "))
             ));
         }
+
         self.layout = Some(layout);
         Ok(())
     }
@@ -156,6 +161,7 @@ impl CsvReader {
         {
             return false;
         }
+
         let is_record = self
             .layout
             .as_ref()
@@ -178,6 +184,7 @@ impl CsvReader {
                 Some(_) => self.form.dialect.split(rest, is_final, &mut self.cells),
             };
             self.uses_fallback = false;
+
             if let (Split::Malformed(1..), Some(fallback)) = (split, &self.form.fallback)
                 && (fallback.quote.is_some()
                     || first_line(rest, is_final)
@@ -196,6 +203,7 @@ impl CsvReader {
                 (split, self.uses_fallback) =
                     (fallback.split(rest, is_final, &mut self.cells), true);
             }
+
             let searched = match split {
                 Split::Row(length, total) => {
                     return Ok(Some(Row {
@@ -207,6 +215,7 @@ impl CsvReader {
                 Split::Malformed(searched) => Some(searched),
                 Split::NeedsMore => Some(rest.len()).filter(|length| *length >= MAX_RECORD_SIZE),
             };
+
             if let Some((searched, (length, total))) =
                 searched.and_then(|it| Some((it, first_line(rest, is_final)?)))
             {
@@ -223,6 +232,7 @@ impl CsvReader {
                     is_malformed: true,
                 }));
             }
+
             if !self.text.extend()? {
                 return Ok(None);
             }
@@ -234,12 +244,14 @@ impl CsvReader {
         if let Some(note) = self.quoting_note.take_if(|_| has_quotes) {
             self.text.input.note(&note);
         }
+
         if let Some(note) = self
             .escape_note
             .take_if(|_| detect::has_escape(&self.text.rest()[..row.length]))
         {
             self.text.input.note(note);
         }
+
         let lines = if has_quotes {
             count_lines(&self.text.rest()[..row.length])
         } else {
@@ -255,6 +267,7 @@ impl CsvReader {
                 self.options.names.escape
             ));
         }
+
         let text = str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| NOT_UTF8)?;
         let dialect = self.dialect();
         let expected = layout.targets.len();
@@ -270,6 +283,7 @@ impl CsvReader {
                 self.options.names.skipped_lines
             ));
         }
+
         let fields = layout.schema.fields().expect("a layout has a struct");
         let mut values = layout.blank.clone();
         for (cell, target) in self.cells.iter().zip(&layout.targets) {

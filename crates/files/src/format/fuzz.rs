@@ -29,6 +29,7 @@ pub fn csv(bytes: &[u8]) {
         ),
         bytes,
     );
+
     let mut other = csv::Options {
         has_header: false,
         tries_backslash: true,
@@ -92,11 +93,13 @@ fn read(format: &ReadFormat, bytes: &[u8]) {
     let (Some(mut whole), Some(mut resumed)) = (open(), open()) else {
         return;
     };
+
     if !matches!(whole.next(), Ok(Some(_)))
         || resumed.skip(1, whole.bookmark()) == 0 && resumed.next().is_err()
     {
         return;
     }
+
     for _ in 0..MAX_RECORDS {
         match (whole.next(), resumed.next()) {
             (Ok(Some(Item::Record(data))), Ok(Some(Item::Record(same)))) => {

@@ -105,6 +105,7 @@ impl JsonReader {
                 .map_err(|reason| format!("the value {reason}"))?;
             Ok(Data::new(schema, value))
         };
+
         match &self.typing {
             Typing::Schemaless => Ok(Data::schemaless(parse(false)?)),
             Typing::Text => Ok(Data::new(
@@ -147,6 +148,7 @@ impl Reader for JsonReader {
         if ahead.bookmark() != survey.bookmark {
             ahead.seek(survey.bookmark);
         }
+
         let mut count = 0_usize;
         // The second pass meets the same damage, behind the records that can be read.
         while !survey.has_too_many_fields
@@ -161,6 +163,7 @@ impl Reader for JsonReader {
                 return Ok(false);
             }
         }
+
         if let Some(outage) = ahead.text.input.outage() {
             return Err(std::io::Error::other(outage).into());
         }
@@ -170,6 +173,7 @@ impl Reader for JsonReader {
         {
             ahead.text.input.note(note);
         }
+
         self.inference.adopt(survey, &shape);
         self.ahead = None;
         Ok(true)

@@ -40,6 +40,7 @@ impl Reader for LineReader {
         let Some((length, total)) = self.text.find_line(find)? else {
             return Ok(None);
         };
+
         let line = &self.text.rest()[..length];
         let string = |line| {
             Value::String(Text::borrowed_from(

@@ -73,6 +73,7 @@ pub(super) fn refuse_binary(text: &[u8]) -> Result<(), Fault> {
     let (count, kinds) = controls.fold((0, 0_u32), |(count, kinds), byte| {
         (count + 1, kinds | (1 << byte))
     });
+
     // A log that was truncated under its writer has one long run of zeros.
     let runs_of_zeros = sample
         .windows(2)
@@ -85,6 +86,7 @@ pub(super) fn refuse_binary(text: &[u8]) -> Result<(), Fault> {
     } else if kinds.count_ones() < 3 || 100 * count < sample.len() {
         return Ok(());
     }
+
     Err(Fault::Invalid(
         "the file is not text, but binary data of an unknown format or codec".to_owned(),
     ))

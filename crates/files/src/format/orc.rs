@@ -64,6 +64,7 @@ impl OrcReader {
                 "has encrypted columns, of which only masks could be read; export it without encryption",
             ));
         }
+
         let root = Type::root(&mut footer.parts(TYPES), precision)?;
         if ["operation", "originalTransaction", "bucket", "rowId", "row"]
             .iter()
@@ -73,10 +74,12 @@ impl OrcReader {
                 "has the changes of a transactional table of Hive, and not its rows; copy the table into an external one",
             ));
         }
+
         let stripes: Vec<_> = footer
             .parts(STRIPES)
             .map(StripeInfo::parse)
             .collect::<Result<_>>()?;
+
         // Not all writers give the total.
         let total = footer.number(ROWS);
         if total > 0
@@ -87,6 +90,7 @@ impl OrcReader {
         {
             return Err(damaged("its stripes do not have its number of rows"));
         }
+
         if !root.has_data() && stripes.iter().any(|it| it.rows > 0) {
             return Err(damaged("it has rows, but no columns"));
         }
@@ -126,10 +130,12 @@ impl Reader for OrcReader {
                     },
                 }));
             }
+
             self.current = None;
             let Some(info) = self.stripes.find(|info| info.rows > 0) else {
                 return Ok(None);
             };
+
             self.current = Some((
                 Column::open(&self.root, &Stripe::open(&self.file, &info)?)?,
                 info.rows,
@@ -164,21 +170,25 @@ fn read_footer(input: &Input) -> Result<(Compression, Vec<u8>)> {
         // Hive leaves an empty file for a bucket without rows. This footer has a struct without fields.
         return Ok((Compression::new(0, 0)?, vec![0x22, 2, 0x08, 12]));
     };
+
     let start = rest
         .len()
         .checked_sub(usize::from(*length))
         .ok_or_else(truncated)?;
     let postscript = Message::parse(&rest[start..]).map_err(|_| truncated())?;
+
     // Hive 0.11 wrote no magic number here.
     if postscript.parts(MAGIC).any(|magic| magic != b"ORC") || postscript.number(FOOTER_LENGTH) == 0
     {
         return Err(truncated());
     }
+
     if let Some([1..=255, ..]) = postscript.parts(VERSION).next() {
         return Err(invalid(
             "has a version of the format after 0.12; write it with orc.write.format=0.12",
         ));
     }
+
     let compression = Compression::new(
         postscript.number(COMPRESSION),
         postscript.number(CHUNK_SIZE),

@@ -54,6 +54,7 @@ impl TextInput {
         if !is_binary {
             magic::refuse_known(&raw)?;
         }
+
         let (charset, mark) = charset.detect(&raw);
         raw.drain(..mark);
         let start = (codec.is_none() && charset == Charset::Utf8).then_some(mark as u64);
@@ -119,6 +120,7 @@ impl TextInput {
                 self.lines + 1
             )));
         }
+
         let wanted = WINDOW_SIZE.max(kept);
         let expected = wanted.min(self.input.size as usize);
         self.raw.reserve(expected);
@@ -131,6 +133,7 @@ impl TextInput {
             Ok(length) => self.is_drained = length < wanted,
             Err(error) => self.fault = Some(error.into()),
         }
+
         let mut window = Vec::with_capacity(kept + self.raw.len());
         window.extend_from_slice(self.rest());
         self.decoder.decode(&mut self.raw, &mut window);
@@ -142,6 +145,7 @@ impl TextInput {
                 )),
             );
         }
+
         self.start = self.start.map(|start| start + self.at as u64);
         (self.window, self.at) = (Arc::new(window.into()), 0);
         Ok(true)

@@ -32,6 +32,7 @@ impl CaptureChecks {
         let Change::Write(row) = event.change else {
             return Ok(());
         };
+
         // Debezium names the rows of relational databases so.
         let Some(schema) = row
             .schema
@@ -39,6 +40,7 @@ impl CaptureChecks {
         else {
             return Ok(());
         };
+
         if self
             .sources
             .get(topic)
@@ -46,6 +48,7 @@ impl CaptureChecks {
         {
             return Ok(());
         }
+
         let stored = || {
             table
                 .metadata()
@@ -53,6 +56,7 @@ impl CaptureChecks {
                 .map(SourceColumns::parse)
                 .unwrap_or_default()
         };
+
         let source = self.sources.entry(topic.to_owned()).or_insert_with(stored);
         if let Some(types) = event
             .record
@@ -71,6 +75,7 @@ impl CaptureChecks {
             plan.accepted
                 .check(&format!("keys {types} in {topic}"), &message)?;
         }
+
         source.observe(schema, event.position(), &|column, cause| {
             if !plan.evolves_schemas && table.metadata().schema.named(column).is_none() {
                 return Ok(());
@@ -115,6 +120,7 @@ pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan
     let (Change::Write(row) | Change::Delete(row)) = event.change else {
         return Ok(true);
     };
+
     // A transform may have renamed a field on one side only.
     let names = || {
         members(event.record.key.view())
@@ -127,6 +133,7 @@ pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan
     {
         return Ok(true);
     }
+
     // The key of a document is always called `id`.
     if count > 0 && event.source_table().is_some() {
         let message = format!(
@@ -155,6 +162,7 @@ pub(super) fn check_truncate(
         .iter()
         .all(|topic| **topic == *at.topic)
         && at.topic.ends_with(&source);
+
     if !is_alone {
         let message = format!(
             "{source} was truncated, but {} gets rows from several partitions, or from a renamed topic, so it is unknown which ones go; \

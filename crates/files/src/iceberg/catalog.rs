@@ -86,12 +86,14 @@ pub(super) fn check_name(name: &str, catalog: &dyn Catalog) -> Result<(), String
                 .chars()
                 .all(|it| it.is_alphanumeric() || "_-".contains(it))
     };
+
     if name.len() <= MAX_NAME_LENGTH
         && name.split('.').all(is_plain)
         && (name.contains('.') || !catalog.is_service())
     {
         return Ok(());
     }
+
     Err(format!(
         "{} is no name of a table; write NAMESPACE.TABLE with letters, digits, _ and -",
         excerpt(name)

@@ -31,6 +31,7 @@ pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) ->
             "only tables of format version 2 are compacted; let a query engine do it",
         ));
     }
+
     let live = table.live_files()?;
     if live
         .iter()
@@ -40,18 +41,21 @@ pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) ->
             "it has equality deletes, or files that are not Parquet; let a query engine rewrite those",
         ));
     }
+
     let mut rewrite = Rewrite {
         data_layout: Layout::new(table, Content::Data, overrides)?,
         delete_layout: Layout::new(table, Content::PositionDeletes, overrides)?,
         added: Vec::new(),
         removed: Vec::new(),
     };
+
     for files in scan::by_partition(&live) {
         rewrite.add_partition(table, files)?;
         if !rewrite.removed.is_empty() && deadline <= Instant::now() {
             break;
         }
     }
+
     if rewrite.removed.is_empty() {
         Ok(())
     } else {
@@ -79,6 +83,7 @@ impl Rewrite {
         if !has_many_deletes && choose(&data, &Deletes::new(), layout.target_size).is_empty() {
             return Ok(());
         }
+
         let mut deletes = scan::deletes(table, &delete_files)?;
         let inputs = choose(&data, &deletes, layout.target_size);
         let mut output = OpenFile::new(layout, partition.clone());
@@ -87,6 +92,7 @@ impl Rewrite {
             .cloned()
             .partition(|it| deletes.contains_key(&it.path));
         self.added.extend(splice::merge(table, layout, &mut whole)?);
+
         for input in whole.iter().chain(&sparse) {
             scan::rows(
                 table,
@@ -97,6 +103,7 @@ impl Rewrite {
             )?;
             deletes.remove(&input.path);
         }
+
         if output.rows > 0 {
             self.added.push(output.upload(table)?);
         }
@@ -110,6 +117,7 @@ impl Rewrite {
                 &deletes,
             )?);
         }
+
         self.removed.extend(inputs.into_iter().chain(delete_files));
         Ok(())
     }
@@ -129,6 +137,7 @@ impl Rewrite {
                 }
                 Content::EqualityDeletes => true,
             });
+
             // The inputs are also gone when the last attempt has landed.
             if has_new_deletes
                 || table.metadata().version != 2
@@ -139,6 +148,7 @@ impl Rewrite {
             {
                 return Ok(());
             }
+
             let draft = Draft {
                 id,
                 added: &self.added,
@@ -170,12 +180,14 @@ fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Fi
                 .push(file);
         }
     }
+
     let small = tiers
         .into_values()
         .filter(|tier| tier.len() >= MIN_FILES)
         .flatten();
     let mut chosen = Vec::new();
     let mut size = 0;
+
     for file in small.chain(sparse).take(MAX_FILES) {
         if size >= target_size {
             break;

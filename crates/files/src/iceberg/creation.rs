@@ -32,6 +32,7 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
     let mut columns = evolution.create(row).map_err(Error::new)?;
     let mut id_names = options.id_columns.clone();
     let mut field_ids = Vec::new();
+
     if id_names.is_empty() && plan.has_upserts {
         id_names.extend(members(key).map(|(name, _)| name.to_string()));
         // Debezium's key of a document has `_id` as `id`.
@@ -41,6 +42,7 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
             id_names = vec!["_id".to_owned()];
         }
     }
+
     for name in id_names {
         let column = columns.iter_mut().find(|column| column.name == name);
         let column = column.ok_or_else(|| {
@@ -51,10 +53,12 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
         column.is_required = true;
         field_ids.push(column.id);
     }
+
     let schema = Type::Struct(columns);
     if plan.has_upserts || !field_ids.is_empty() {
         Ids::new(&schema, &field_ids)?;
     }
+
     Row::new(&schema, row, plan.rules, plan.has_upserts).map_err(Error::new)?;
     let fields: Vec<_> = options
         .partition_by
@@ -72,6 +76,7 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
             .entry(key.to_owned())
             .or_insert_with(|| value.to_owned());
     }
+
     let mut schema = schema.to_json();
     schema["schema-id"] = 0.into();
     schema["identifier-field-ids"] = field_ids.into();

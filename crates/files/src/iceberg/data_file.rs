@@ -72,6 +72,7 @@ impl Layout {
                 .or(table.metadata().property(key))
                 .map(str::to_ascii_lowercase)
         };
+
         let codec = match property(CODEC).as_deref() {
             None | Some("zstd") => Compression::ZSTD(ZstdLevel::default()),
             Some("gzip") => Compression::GZIP(GzipLevel::default()),
@@ -84,6 +85,7 @@ impl Layout {
                 )));
             }
         };
+
         let target_size = property(TARGET_SIZE).map_or(Ok(DEFAULT_TARGET_SIZE), |text| {
             text.parse()
                 .ok()
@@ -92,6 +94,7 @@ impl Layout {
                     Error::new(format!("{TARGET_SIZE} is {text}; give a number of bytes"))
                 })
         })?;
+
         let schema = if content == Content::Data {
             table.metadata().schema.clone()
         } else {
@@ -111,6 +114,7 @@ impl Layout {
                 .parse()
                 .ok(),
         };
+
         let mut leaves = Vec::new();
         add_leaves(&schema, "", &bound_length, &mut leaves);
         if leaves.len() > MAX_COLUMNS {
@@ -119,6 +123,7 @@ impl Layout {
                 table.name
             )));
         }
+
         let message = schema.parquet_fields().and_then(|fields| {
             ParquetType::group_type_builder("table")
                 .with_fields(fields)
@@ -182,6 +187,7 @@ impl Layout {
                 "-deletes.parquet"
             },
         );
+
         let size = table.version.storage.write(&path, bytes)?;
         Ok(ContentFile {
             content,
@@ -205,6 +211,7 @@ impl Layout {
             else {
                 continue;
             };
+
             // Some readers order NaN above all numbers, and still trust the upper bound.
             let is_bounded = bound_length > 0 && bounds.nans == 0;
             let (lower, upper) = bounds
@@ -296,6 +303,7 @@ impl OpenFile {
         for (column, value) in self.layout.schema.children().iter().zip(row) {
             shredder.column(column, value, Levels::default())?;
         }
+
         let length = u32::try_from(self.buffer.len() - start - 4)
             .map_err(|_| Error::new("a row has more than 4 GiB"))?;
         self.buffer[start..start + 4].copy_from_slice(&length.to_le_bytes());
@@ -391,6 +399,7 @@ impl Shredder<'_> {
             },
             depth: levels.depth + 1,
         };
+
         match (kind, value) {
             (_, Value::Null) if !column.is_required => self.absent(kind, parent),
             (_, Value::Boolean(flag)) => self.cell(value, Cell::Word((*flag).into()), levels),

@@ -23,8 +23,10 @@ pub(super) fn expire_snapshots(table: &mut Table, now_ms: i64) -> Result<()> {
     if ids.len() < (count / EXPIRED_RATIO).clamp(1, MAX_EXPIRED_SNAPSHOTS) || !owns_files(table) {
         return Ok(());
     }
+
     let candidates = reachable(table, &|id| ids.contains(&id))?;
     table.propose(&Update::Expiry(ids))?;
+
     // If the update was not applied, all candidates are still needed.
     let needed = needed_names(table)?;
     let folders: Vec<_> = ["data", "metadata"]
@@ -54,6 +56,7 @@ pub(super) fn delete_orphans(table: &Table, now_ms: i64) -> Result<()> {
             }
         })?;
     }
+
     if old.is_empty() {
         return Ok(());
     }

@@ -57,6 +57,7 @@ pub(super) fn key<'a>(ids: impl Iterator<Item = &'a Value>) -> Result<Key, Strin
             &mut key,
         );
     }
+
     if key.len() > MAX_KEY_SIZE {
         Err(format!("the id has more than {MAX_KEY_SIZE} bytes"))
     } else {
@@ -83,10 +84,12 @@ impl IndexStore {
     pub(super) fn create() -> Result<Self> {
         remove_abandoned();
         let folder = tempfile::Builder::new().prefix(FOLDER_PREFIX).tempdir()?;
+
         // The file gets its name when it is locked, so that the folder never looks abandoned.
         let lock = File::create(folder.path().join("draft"))?;
         lock.lock()?;
         fs::rename(folder.path().join("draft"), folder.path().join(LOCK_FILE))?;
+
         let database = Database::builder(folder.path().join("keys"))
             .worker_threads(1)
             .cache_size(CACHE_SIZE)
@@ -99,6 +102,7 @@ impl IndexStore {
                 .index_block_partitioning_policy(PartitioningPolicy::new([true]))
                 .filter_block_partitioning_policy(PartitioningPolicy::new([true]))
         };
+
         let entries = database.keyspace("entries", options).map_err(failed)?;
         Ok(Self {
             entries,
@@ -157,6 +161,7 @@ impl Index {
     pub(super) fn catch_up(&mut self, table: &mut Table, id_columns: &[Column]) -> Result<()> {
         let started = Instant::now();
         let head = table.head()?.map(|head| head.id);
+
         // A rollback brings deleted rows back.
         if !table
             .metadata()
@@ -165,6 +170,7 @@ impl Index {
         {
             self.files.clear();
         }
+
         self.snapshot_id = head;
         let live = table.live_files()?;
         let mut unknown = live
@@ -174,6 +180,7 @@ impl Index {
             .collect_set();
         self.files
             .retain(|_, file| unknown.remove(file.path.as_str()));
+
         let is_unknown = |file: &Arc<ContentFile>| unknown.contains(file.path.as_str());
         for files in scan::by_partition(&live)
             .iter()
@@ -219,6 +226,7 @@ impl Index {
                 ..file.clone()
             }));
         }
+
         self.snapshot_id = Some(snapshot_id);
         self.store(&mut changes.iter().map(|(key, row)| {
             (

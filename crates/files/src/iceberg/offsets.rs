@@ -46,6 +46,7 @@ impl Position {
                     .map(|index: usize| json["last-delete"][index].as_i64().unwrap_or(0)),
             })
         };
+
         let invalid = || {
             Error::new(format!(
                 "the table's property {key} is damaged; remove it to go on at the offset of the consumer group"
@@ -196,6 +197,7 @@ impl Assignment {
                 parts.next()?.parse().ok()?..parts.next()?.parse().ok()?,
             ))
         };
+
         let bookmark = committed
             .bookmark
             .as_deref()

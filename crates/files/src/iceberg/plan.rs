@@ -95,12 +95,14 @@ impl Plan {
             cdc_field,
             options: TableOptions::all(config)?,
         };
+
         if plan.is_dynamic() != config.boolean("iceberg.tables.dynamic-enabled") {
             return Err(refusal(
                 TABLES,
                 "or iceberg.tables.dynamic-enabled must be set, and not both",
             ));
         }
+
         if plan.has_upserts
             && plan
                 .creation_properties
@@ -124,6 +126,7 @@ impl Plan {
                 "is missing; dynamic tables and route-regex need it",
             ));
         }
+
         for name in &self.tables {
             catalog::check_name(name, &*self.catalog)
                 .map_err(|reason| refusal(TABLES, format!("is wrong: {reason}")))?;
@@ -136,6 +139,7 @@ impl Plan {
                 ));
             }
         }
+
         match self
             .options
             .keys()
@@ -190,6 +194,7 @@ impl Plan {
             let name = route.to_lowercase();
             return catalog::check_name(&name, &*self.catalog).map(|()| Cow::Owned(vec![name]));
         }
+
         let mut names = Vec::new();
         for (name, options) in &self.options {
             if let Some(pattern) = &options.route
@@ -198,6 +203,7 @@ impl Plan {
                 names.push(name.clone());
             }
         }
+
         if names.is_empty() {
             return Err(format!(
                 "no route-regex matches {}; add a table, or drop such records with a filter",
@@ -242,6 +248,7 @@ impl TableOptions {
                 ),
             )
         };
+
         let (_, branch) = find("commit-branch", "iceberg.tables.default-commit-branch");
         let (_, ids) = find("id-columns", "iceberg.tables.default-id-columns");
         let route = own("route-regex").map(|(key, text)| {

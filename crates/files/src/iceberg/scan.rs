@@ -35,6 +35,7 @@ pub(super) fn rows(
         .map_err(|fault| unreadable(&input, fault))?;
     let ids: Vec<_> = columns.iter().map(|column| column.id).collect();
     let message = reader.select(&ids).map_err(|reason| invalid(&reason))?;
+
     // A file that was imported from Hive lacks the columns that its partition has.
     let is_stored = |id: i32| {
         message
@@ -62,6 +63,7 @@ pub(super) fn rows(
         position += 1;
         Ok(())
     })?;
+
     if position == file.rows {
         Ok(())
     } else {
@@ -89,6 +91,7 @@ pub(super) fn deletes(table: &Table, files: &[Arc<ContentFile>]) -> Result<Delet
             },
         )?;
     }
+
     sort(&mut deletes);
     Ok(deletes)
 }

@@ -194,6 +194,7 @@ fn policy() -> Policy {
             name.to_owned()
         }
     };
+
     let only_parquet = "the sink writes Parquet; remove it";
     Policy::new()
         .obey([

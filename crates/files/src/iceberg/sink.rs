@@ -105,6 +105,7 @@ impl Sink {
         if self.needs_rewind() {
             return Ok(self.reply(records, 0));
         }
+
         for run in records.chunk_by(|a, b| a.at == b.at) {
             let unassigned = || {
                 Error::new(format!(
@@ -119,6 +120,7 @@ impl Sink {
             assignment.uncommitted.get_or_insert(run[0].offset);
             self.commit_at = self.commit_at.min(Instant::now() + plan.commit_interval);
         }
+
         for (index, record) in records.iter().enumerate() {
             match self.route(plan, record, fingerprints.get(index).map(|it| it.checksum))? {
                 None => {}
@@ -142,6 +144,7 @@ impl Sink {
                 }
             }
         }
+
         if self.writers.is_full(plan) {
             self.commit_at = Instant::now();
         }
@@ -160,6 +163,7 @@ impl Sink {
             self.dropped += 1;
             return Ok(None);
         }
+
         let (names, event) = match plan
             .tables_of(&record.record)
             .and_then(|names| Ok((names, plan.event_of(&record.record)?)))
@@ -168,6 +172,7 @@ impl Sink {
             Err(reason) => return Ok(Some(Obstacle::Rejection(reason))),
         };
         self.has_deletes |= matches!(event.change, Change::Delete(_));
+
         let mut rejection = None;
         for name in names.iter() {
             match self.write(plan, name, (record, checksum), &event)? {
@@ -203,6 +208,7 @@ impl Sink {
                 return Ok(Some(Obstacle::Rewind));
             }
         }
+
         let Some(writer) = self.writers.open.get_mut(name) else {
             return Ok(None);
         };
@@ -217,6 +223,7 @@ impl Sink {
                 .filter(|last| Some(last.offset) > compared)
                 .map(Obstacle::Comparison));
         }
+
         let rejection = writer.write(event, &record.at, plan)?;
         if rejection.is_none() {
             let cursor = writer
@@ -257,11 +264,13 @@ impl Sink {
                 assignment.taken = Some(last.offset + 1);
             }
         }
+
         for record in &records[taken..] {
             if let Some(assignment) = self.assignments.get_mut(&record.at) {
                 assignment.rewind_to(record.offset);
             }
         }
+
         let mut reply = SinkReply::default();
         let mut rejected = std::mem::take(&mut self.rejected);
         if !rejected.is_empty() {
@@ -273,6 +282,7 @@ impl Sink {
                 );
             }
         }
+
         reply
             .rewind
             .extend(self.assignments.iter_mut().filter_map(|(at, assignment)| {

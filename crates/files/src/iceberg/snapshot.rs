@@ -55,6 +55,7 @@ impl Draft<'_> {
             "schema-id": metadata.counter("current-schema-id"),
             "summary": self.summary(parent.map(|parent| metadata.summary(parent))),
         });
+
         if let Some(parent) = parent {
             snapshot["parent-snapshot-id"] = parent.id.into();
         }
@@ -63,10 +64,12 @@ impl Draft<'_> {
             snapshot["first-row-id"] = first.into();
             snapshot["added-rows"] = assign_row_ids(&mut manifests, first).into();
         }
+
         table.version.storage.write(
             &list,
             &mut encode_list(&manifests, metadata.version, stamp)?.as_slice(),
         )?;
+
         let update = Update::Snapshot {
             branch: table.branch.clone(),
             snapshot,
@@ -85,6 +88,7 @@ impl Draft<'_> {
         let mut entries: Vec<_> = self.added.iter().map(added).collect();
         let earlier = table.manifests()?;
         let mut manifests = Vec::new();
+
         // Entries of version 3 have fields that a rewrite would lose.
         let merged = if self.merges_manifests && table.metadata().version == 2 {
             mergeable(&earlier)
@@ -97,6 +101,7 @@ impl Draft<'_> {
             .map(|file| file.path.as_str())
             .collect_set();
         let is_removed = |file: &ContentFile| removed.contains(file.path.as_str());
+
         for (index, manifest) in earlier.into_iter().enumerate() {
             let is_changed = !removed.is_empty()
                 && table
@@ -107,6 +112,7 @@ impl Draft<'_> {
                 manifests.push(manifest);
                 continue;
             }
+
             for entry in table.live_entries(&manifest)? {
                 let (status, snapshot_id) = if is_removed(&entry.file) {
                     (Status::Deleted, self.id)
@@ -120,6 +126,7 @@ impl Draft<'_> {
                 });
             }
         }
+
         let mut groups = BTreeMap::<_, Vec<Entry>>::new();
         for entry in entries {
             groups
@@ -130,6 +137,7 @@ impl Draft<'_> {
                 .or_default()
                 .push(entry);
         }
+
         for entries in groups
             .values()
             .flat_map(|group| group.chunks(MAX_MANIFEST_FILES))
@@ -170,12 +178,14 @@ impl Draft<'_> {
             }),
             ("files-size", "removed", |file| file.size),
         ];
+
         let operation = match self.removed {
             [] if self.added.iter().all(|file| file.content == Content::Data) => "append",
             _ if self.is_compaction => "replace",
             _ => "overwrite",
         };
         let mut summary = json!({ "operation": operation });
+
         for (name, decrease, count) in COUNTS {
             let (added, removed): (i64, i64) = (
                 self.added.iter().map(count).sum(),
@@ -213,6 +223,7 @@ fn mergeable(manifests: &[Manifest]) -> Vec<usize> {
             .or_default()
             .push(index);
     }
+
     groups
         .values()
         .filter_map(|group| group.get(..MERGED_MANIFESTS))

@@ -83,6 +83,7 @@ impl SourceColumns {
         };
         let added = difference(new, old);
         let removed = difference(old, new);
+
         for column in added.iter().filter(|_| !old.is_empty()) {
             let drops = self
                 .dropped
@@ -102,11 +103,13 @@ impl SourceColumns {
             };
             report(column["name"].as_str().unwrap_or_default(), cause)?;
         }
+
         for column in &removed {
             if position > self.position || !self.dropped.contains(&column["name"]) {
                 self.dropped.push(column["name"].clone());
             }
         }
+
         if !is_late && added.len() + removed.len() > 0 {
             (self.columns, self.position) = (columns, position);
         }

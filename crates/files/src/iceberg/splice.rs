@@ -36,6 +36,7 @@ pub(super) fn merge(
     if candidates.len() < 2 {
         return Ok(None);
     }
+
     let mut writer = layout.writer()?;
     let mut spool = tempfile::tempfile()?;
     let mut bounds = layout.empty_bounds();
@@ -46,10 +47,12 @@ pub(super) fn merge(
         else {
             continue;
         };
+
         let input = table.version.storage.open(&file.path)?;
         // This checks the footer before the library trusts it.
         ParquetReader::open(input.clone(), Precision::Exact)
             .map_err(|fault| unreadable(&input, fault))?;
+
         let bytes = input
             .read(0..file.size.cast_unsigned())
             .map_err(|error| unreadable(&input, error.into()))?;
@@ -63,6 +66,7 @@ pub(super) fn merge(
             inputs.retain(|other| other.path != file.path);
         }
     }
+
     spool.write_all(&writer.into_inner().map_err(failed)?)?;
     spool.rewind()?;
     (rows > 0)
@@ -82,6 +86,7 @@ fn with_details(table: &mut Table, inputs: &[Arc<ContentFile>]) -> Result<Vec<Co
     if fitting.is_empty() {
         return Ok(found);
     }
+
     let is_wanted = |file: &ContentFile| fitting.iter().any(|it| it.path == file.path);
     for manifest in table.manifests()? {
         if table
@@ -114,6 +119,7 @@ fn append(
     {
         return Ok(false);
     }
+
     for group in footer.row_groups() {
         let mut copy = writer.next_row_group()?;
         for column in group.columns() {

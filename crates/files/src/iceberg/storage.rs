@@ -88,6 +88,7 @@ impl Storage {
             }
         };
         let account = split_azure(uri).map(|[_, account, _]| account);
+
         for (alias, key) in ALIASES {
             let is_alias = |name: &str| {
                 name.strip_prefix(alias)
@@ -101,11 +102,13 @@ impl Storage {
                     .map(|(_, value)| value.clone()),
             );
         }
+
         suggest("azblob.account.name", account.map(str::to_owned));
         suggest(
             s3::ICEBERG.region,
             bucket::process_environment("AWS_REGION"),
         );
+
         let config = ConfigDef::of(Self::keys()).parse(&settings)?;
         let mut access = Access {
             hdfs: hdfs::Settings::new(&config)?,
@@ -134,6 +137,7 @@ impl Storage {
                 "{uri} is outside the warehouse {root}; a table that was moved needs its paths rewritten"
             )));
         }
+
         let mut stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner);
         if !stores.contains_key(&location.store) {
             stores.insert(location.store.clone(), self.access.connect(&location)?);
@@ -223,6 +227,7 @@ fn encryption(config: &Config) -> Result<Vec<(&'static str, String)>> {
         ("s3", None) => "AES256",
         _ => return Ok(Vec::new()),
     };
+
     let mut options = vec![("aws_server_side_encryption", name.to_owned())];
     options.extend(key.map(|key| ("aws_sse_kms_key_id", key.to_owned())));
     Ok(options)

@@ -140,6 +140,7 @@ impl Table {
                 Entry::parse(record.view(), manifest, &spec).map(|it| entries.push(it))
             })?;
         entries.retain(|entry| entry.status != Status::Deleted);
+
         if entries.len() as i64 != manifest.live_files() {
             return Err(Error::new(format!(
                 "the manifest {} is damaged: it has {} of {} files",

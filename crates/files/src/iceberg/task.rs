@@ -147,6 +147,7 @@ impl SinkTask for Task {
                 ),
             ));
         }
+
         Box::pin(self.state.run(move |state| {
             if !added.is_empty() {
                 state.sink.reset();
@@ -221,6 +222,7 @@ fn served_tables(plan: &Plan, only: Option<String>) -> Result<Vec<ServedTable>> 
         None if plan.is_dynamic() => plan.catalog.names()?,
         None => plan.tables.clone(),
     };
+
     let mut tables = Vec::new();
     for name in names
         .into_iter()

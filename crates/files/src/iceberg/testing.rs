@@ -10,6 +10,7 @@ pub(crate) fn rows(settings: &Settings) -> Vec<Vec<Value>> {
     let Some(mut table) = Table::load(&plan.catalog, &plan.tables[0], "main").unwrap() else {
         return Vec::new();
     };
+
     let files = table.live_files().unwrap();
     let mut rows = Vec::new();
     let deletes = scan::deletes(&table, &files).unwrap();
@@ -27,6 +28,7 @@ pub(crate) fn rows(settings: &Settings) -> Vec<Vec<Value>> {
         )
         .unwrap();
     }
+
     rows.sort_by_key(|row| row[0].as_i64());
     rows
 }

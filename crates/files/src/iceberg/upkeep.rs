@@ -24,11 +24,13 @@ impl Upkeep {
         if now_ms < self.due_ms {
             return;
         }
+
         let mut outcome = Ok(());
         if sequence != self.compacted {
             outcome =
                 compaction::run(table, overrides, deadline).map(|()| self.compacted = sequence);
         }
+
         outcome = outcome.and(expiry::expire_snapshots(table, now_ms));
         if self.orphans_due_ms <= now_ms {
             self.orphans_due_ms = now_ms + ORPHAN_INTERVAL_MS;
@@ -38,6 +40,7 @@ impl Upkeep {
                     .and_then(|()| expiry::delete_orphans(table, now_ms)),
             );
         }
+
         self.due_ms = if outcome.is_ok() {
             now_ms
         } else {

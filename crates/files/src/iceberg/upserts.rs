@@ -236,6 +236,7 @@ impl Upserts {
             );
             accepted.check(&format!("unavailable values of {column}"), &message)?;
         }
+
         std::mem::take(&mut self.partial)
             .into_iter()
             .try_for_each(|(key, it)| self.write(key, &it.row, batch))
@@ -257,6 +258,7 @@ impl Upserts {
                     None => break found,
                 }
             };
+
             if let Some((file, position)) = earlier {
                 wanted
                     .entry(file.path.clone())
@@ -265,6 +267,7 @@ impl Upserts {
                     .insert(position, key.clone());
             }
         }
+
         let layout = batch.layout.clone();
         for (file, mut keys) in wanted.into_values() {
             scan::rows(
@@ -309,6 +312,7 @@ impl Upserts {
         for key in self.changes.keys().filter(|_| !self.is_truncated) {
             rows.extend(self.index.find(key)?);
         }
+
         let mut partitions = HashMap::<&Partition, Deletes>::new();
         for (file, position) in rows {
             scan::add_delete(
@@ -317,6 +321,7 @@ impl Upserts {
                 position,
             );
         }
+
         partitions.values_mut().for_each(scan::sort);
         partitions
             .iter()

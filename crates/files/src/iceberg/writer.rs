@@ -65,6 +65,7 @@ impl Writer {
                 Cursor::new(table.metadata(), &table.branch, assignment)?,
             );
         }
+
         Ok(Self {
             cursors,
             batch: Batch::new(&table, &plan.write_properties)?,
@@ -95,6 +96,7 @@ impl Writer {
             has_stable_id = event.source.is_none()
                 || capture::check_key(event, &upserts.ids, &self.table, plan)?;
         }
+
         let view = match event.change {
             Change::Write(view) => view,
             Change::Delete(view) => {
@@ -109,6 +111,7 @@ impl Writer {
             }
             Change::Truncate => return self.truncate(event, at, plan).map(|()| None),
         };
+
         let mut row = Row::new(
             &self.batch.layout.schema,
             view,
@@ -120,6 +123,7 @@ impl Writer {
                 .as_ref()
                 .is_some_and(|known| Schema::same(known, schema))
         });
+
         if plan.evolves_schemas
             && !(is_known && row.as_ref().is_ok_and(|row| row.unknown.is_empty()))
         {
@@ -134,6 +138,7 @@ impl Writer {
                 plan.has_upserts,
             );
         }
+
         let prepared = row.and_then(|row| {
             let key = self
                 .upserts
@@ -142,6 +147,7 @@ impl Writer {
                 .transpose()?;
             Ok((key, self.batch.spec.partition_of(&row.values)?, row))
         });
+
         let (key, partition, row) = match prepared {
             Ok(prepared) => prepared,
             Err(reason) => return Ok(Some(reason)),
@@ -153,6 +159,7 @@ impl Writer {
                 .take(room)
                 .map(|name| format!("{:.100}", name.as_str())),
         );
+
         if let Some(before) = event.before.filter(|_| !has_stable_id)
             && let Some(old) = self
                 .key_of(before, plan)
@@ -161,6 +168,7 @@ impl Writer {
         {
             self.upserts().delete(old, None);
         }
+
         match self.upserts.as_mut().zip(key) {
             Some((upserts, key)) if !row.unchanged.is_empty() => {
                 let is_repeated = event
@@ -296,6 +304,7 @@ impl Writer {
                 )));
             }
         }
+
         let name = &self.table.name;
         let head = self.table.head()?.map(|head| head.id);
         for stored in self.cursors.values().filter_map(|cursor| cursor.stored) {
@@ -331,6 +340,7 @@ impl Writer {
                 removed = self.table.live_files()?;
             }
         }
+
         let sequence = snapshot::next_sequence(&self.table);
         let mut properties = self
             .cursors
@@ -338,6 +348,7 @@ impl Writer {
             .filter_map(|cursor| Some((cursor.key.clone(), cursor.pending?.to_text(sequence))))
             .collect_map();
         self.checks.add_properties(&self.table, &mut properties);
+
         let draft = Draft {
             id: self.snapshot_id,
             added: &added,
@@ -380,6 +391,7 @@ pub(super) fn id_columns(table: &Table, plan: &Plan) -> Result<Ids> {
                 ))
             })
     };
+
     let field_ids = if names.is_empty() {
         metadata.identifier_ids()
     } else {

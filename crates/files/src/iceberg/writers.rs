@@ -57,6 +57,7 @@ impl Writers {
             }
             return Ok(());
         };
+
         if plan.has_upserts && self.index_store.is_none() {
             self.index_store = Some(IndexStore::create()?.into());
         }
@@ -97,10 +98,12 @@ impl Writers {
                 self.open.len()
             )));
         }
+
         self.load(name, plan, assignments)?;
         if self.open.contains_key(name) {
             return Ok(None);
         }
+
         if !plan.creates_tables {
             let error = missing_table(name);
             return if plan.is_dynamic() {
@@ -109,6 +112,7 @@ impl Writers {
                 Err(error)
             };
         }
+
         let Change::Write(row) = change else {
             return Ok(None);
         };
@@ -116,6 +120,7 @@ impl Writers {
             Ok(definition) => plan.catalog.create(name, &definition)?,
             Err(error) => return Ok(Some(error.to_string())),
         }
+
         self.missing.remove(name);
         self.load(name, plan, assignments)?;
         self.open.get(name).map(|_| None).ok_or_else(|| {

@@ -77,12 +77,14 @@ impl Listing {
         let last = commits
             .filter_map(|entry| Some((number(entry)?, entry.clone())))
             .max_by_key(|(number, _)| *number);
+
         let Some((sequence, mut entry)) = last else {
             return Ok(Self {
                 entries,
                 last: None,
             });
         };
+
         let bytes = store.open(&mut entry)?.read(0..entry.size.max(1))?;
         Ok(Self {
             entries,
@@ -116,6 +118,7 @@ impl CommitLog {
             max_timestamp: None,
             last_record: None,
         };
+
         if !plan.has_commit_log {
             return Ok(log);
         }
@@ -133,6 +136,7 @@ impl CommitLog {
                 (log.folder, listing) = (outer.path, found);
             }
         }
+
         log.recover(store, plan, listing)?;
         Ok(log)
     }
@@ -161,6 +165,7 @@ impl CommitLog {
             self.next_offset = Some(next_offset);
             return Ok(Outcome::Committed);
         }
+
         let path = self.path(self.sequence);
         let before = self.sequence;
         let mut success = Outcome::Committed;
@@ -176,6 +181,7 @@ impl CommitLog {
                 Some(_) => {}
             }
         }
+
         for file in files.iter_mut().filter(|file| file.staged.is_none()) {
             let staged = store::temporary(&format!("{}/{:020}", self.folder, self.sequence));
             store
@@ -183,6 +189,7 @@ impl CommitLog {
                 .map_err(|error| explain(plan, error))?;
             file.staged = Some(staged);
         }
+
         let moves: Vec<_> = files
             .iter()
             .map(|file| json!({"staged": file.staged, "path": file.path}))
@@ -196,6 +203,7 @@ impl CommitLog {
             "last_record": last_record,
             "files": moves,
         });
+
         let taken = match store.create(&path, commit.to_string().as_bytes()) {
             Err(error) if error.kind == ErrorKind::Exists => Some(error),
             created => created.map(|()| None)?,
@@ -211,6 +219,7 @@ impl CommitLog {
             };
             return Err(taken.unwrap_or_else(lost).into());
         }
+
         Ok(if last == commit {
             success
         } else {
@@ -256,6 +265,7 @@ impl CommitLog {
         else {
             return Ok(Json::Null);
         };
+
         self.check_identity(&commit)?;
         let damaged = || {
             Error::new(format!(
@@ -264,6 +274,7 @@ impl CommitLog {
             ))
         };
         let next_offset = commit["next_offset"].as_i64().ok_or_else(damaged)?;
+
         // Older commits lack these members. One of another type would turn its check off.
         let last_record =
             serde_json::from_value(commit["last_record"].clone()).map_err(|_| damaged())?;
@@ -275,6 +286,7 @@ impl CommitLog {
         {
             return Err(damaged());
         }
+
         let mut moved = std::collections::HashSet::new();
         for file in commit["files"].as_array().ok_or_else(damaged)? {
             let (staged, path) = file["staged"]
@@ -289,6 +301,7 @@ impl CommitLog {
             }
             moved.insert(staged);
         }
+
         for entry in entries
             .iter()
             .filter(|entry| !moved.contains(entry.path.as_str()))
@@ -298,6 +311,7 @@ impl CommitLog {
                 store.delete(&entry.path)?;
             }
         }
+
         (self.sequence, self.next_offset) = (sequence + 1, Some(next_offset));
         (self.max_timestamp, self.last_record) = (max_timestamp, last_record);
         Ok(commit)

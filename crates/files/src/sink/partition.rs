@@ -80,6 +80,7 @@ impl Partition {
             offset => (offset.unwrap_or(0), log.max_timestamp),
         };
         let mut rewind = (first.offset < floor).then_some(floor);
+
         // A record that is newer than all that were written cannot be one of them.
         let is_new = origin.is_truncated()
             || max_timestamp.is_some_and(|max| first.record.timestamp > Some(max));
@@ -88,6 +89,7 @@ impl Partition {
         } else if rewind.is_some() {
             tracing::info!(partition = %at, from = first.offset, to = floor, log = log.folder(), "skipping records that are written already");
         }
+
         let warning = match (origin.known_end(&log), log.next_offset) {
             (Some(known), Some(end)) if end < known => {
                 rewind = Some(end);
@@ -135,10 +137,12 @@ impl Partition {
                 "the value is null; behavior.on.null.values=ignore skips tombstones",
             )));
         }
+
         assert!(
             !self.is_committing,
             "a task takes no records before its commit has ended"
         );
+
         let is_same = match (&self.schema, &data.schema) {
             (Some(current), Some(schema)) => Schema::same(current, schema),
             (current, schema) => current.is_none() && schema.is_none(),
@@ -158,18 +162,21 @@ impl Partition {
         {
             self.close(plan)?;
         }
+
         // Converters share a schema among records, so the next comparison is one of pointers.
         if projected.is_none()
             && self.schema.as_ref().map(Arc::as_ptr) != data.schema.as_ref().map(Arc::as_ptr)
         {
             self.schema.clone_from(&data.schema);
         }
+
         if let Err(reason) =
             self.open
                 .write(plan, folder, self.schema.as_ref(), value, record.offset)
         {
             return Ok(Some(Error::new(reason)));
         }
+
         self.open.last_record = fingerprint;
         if self.open.records == 1 {
             (self.open.first_time_ms, self.open.due_ms) = (time_ms, plan.due_ms(now_ms));
@@ -206,6 +213,7 @@ impl Partition {
             });
             self.closed_end = self.closed_end.max(last_offset + 1);
         }
+
         self.is_committing = false;
         Ok(())
     }
@@ -218,6 +226,7 @@ impl Partition {
         if self.closed.is_empty() {
             return Ok(());
         }
+
         self.is_committing = true;
         let end = End {
             next_offset: self.closed_end,
@@ -228,6 +237,7 @@ impl Partition {
         (self.closed, self.closed_end, self.is_committing) = (Vec::new(), 0, false);
         self.floor = self.log.next_offset.expect("the log has a commit");
         self.max_timestamp = self.max_timestamp.max(self.log.max_timestamp.unwrap_or(0));
+
         let at = &self.at;
         let offset = self.floor;
         let warning = match outcome {
@@ -359,6 +369,7 @@ impl Segment {
                 last_offset: offset,
             });
         }
+
         self.records += 1;
         Ok(())
     }

@@ -130,6 +130,7 @@ impl Partitioner {
                 ));
             }
         };
+
         let clock = match config.lowercase("timestamp.extractor").as_str() {
             "record" => Clock::Record,
             "recordfield" => Clock::Field(config.string("timestamp.field").to_owned()),
@@ -172,6 +173,7 @@ impl Partitioner {
                 0
             }
         };
+
         if let Some((_, _, folder)) = self
             .last
             .as_ref()
@@ -179,6 +181,7 @@ impl Partitioner {
         {
             return Ok((folder.clone(), time_ms));
         }
+
         let mut folder = escape(&record.topic, self.escapes_colons);
         match &self.scheme {
             Scheme::Partition => folder += &format!("/partition={key}"),
@@ -204,6 +207,7 @@ impl Partitioner {
                 }
             }
         }
+
         if folder.len() > MAX_FOLDER
             || folder
                 .split('/')
@@ -214,6 +218,7 @@ impl Partitioner {
                 folder.chars().take(80).collect::<String>()
             ));
         }
+
         Ok((
             self.last
                 .insert((record.topic.clone(), key, folder.into()))
@@ -245,6 +250,7 @@ impl Partitioner {
             }
             Clock::Field(name) => name,
         };
+
         let View { schema, value } = field(record, name)?;
         let is_named = |name| schema.is_some_and(|it| it.name() == Some(name));
         let time_ms = match value {
@@ -299,6 +305,7 @@ fn time_format(config: &Config, pattern: &str) -> connect_api::Result<SimpleDate
                 "must be English beside names of months or days in path.format",
             ));
         }
+
         if unquoted.contains(['w', 'x', 'z', 'Z']) {
             return Err(refusal(
                 "path.format",
@@ -307,6 +314,7 @@ fn time_format(config: &Config, pattern: &str) -> connect_api::Result<SimpleDate
         }
         *unquoted = unquoted.replace('Y', "y");
     }
+
     SimpleDateFormat::new(&parts.join("'")).map_err(|error| {
         refusal(
             "path.format",

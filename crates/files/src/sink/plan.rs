@@ -134,6 +134,7 @@ pub(super) fn definition(target: Target) -> ConfigDef {
         flag("allow.optional.map.keys", false, "Whether a map with optional strings as keys is a map of Avro."),
     ]);
     keys.extend(Partitioner::keys());
+
     if let Some(key) = part_size_key(target) {
         let min_size = if target == Target::Azure { 1 } else { 5 << 20 };
         keys.extend([
@@ -141,6 +142,7 @@ pub(super) fn definition(target: Target) -> ConfigDef {
             flag("commit.log.enabled", true, "Whether files go through a commit log. Otherwise they are written in place, which needs no right to list, read or delete. Files that the clock cuts can then repeat records after a crash."),
         ]);
     }
+
     if target == Target::S3 {
         keys.extend([
             number("s3.compression.level", -1, -1, "The level of gzip, up to 9. -1 is gzip's default.")
@@ -154,6 +156,7 @@ pub(super) fn definition(target: Target) -> ConfigDef {
             ),
         ]);
     }
+
     let policy = Target::policy()
         .without_effect(
             ["s3.send.digest"],
@@ -229,6 +232,7 @@ impl Plan {
                 "does not apply to Avro and Parquet; use avro.codec or parquet.codec",
             ));
         }
+
         extension += gzip.map_or("", |_| ".gz");
         if target == Target::S3 {
             gzip = gzip.map(|default| {
@@ -240,6 +244,7 @@ impl Plan {
             access.s3.has_conditional_writes = config.boolean("enable.conditional.writes");
             access.s3.encryption = encryption(config)?;
         }
+
         if let Some(size) = part_size_key(target).map(|key| config.count(key)) {
             (
                 access.s3.part_size,
@@ -247,6 +252,7 @@ impl Plan {
                 access.azure.part_size,
             ) = (size, size, size);
         }
+
         for key in ["topics.dir", "logs.dir"] {
             if config.string(key).contains("${")
                 || config.string(key).split('/').any(|part| part == "..")
@@ -257,17 +263,20 @@ impl Plan {
                 ));
             }
         }
+
         if let Some(key) = ["file.delim", "format.bytearray.extension"]
             .into_iter()
             .find(|key| config.string(key).contains('/'))
         {
             return Err(refusal(key, "must have no slash"));
         }
+
         let topics = root.join(config.string("topics.dir"));
         let logs = root.join(config.string("logs.dir"));
         if topics == logs {
             return Err(refusal("logs.dir", "must not be topics.dir"));
         }
+
         let name = config
             .settings()
             .get("name")

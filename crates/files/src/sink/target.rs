@@ -147,6 +147,7 @@ impl Target {
             )
         })?;
         let root = Location::parse(url).map_err(|reason| refusal("store.url", reason))?;
+
         if root.is_bucket() || !url.starts_with(['/', '.']) && !url.contains(":/") {
             return Err(refusal(
                 "store.url",
@@ -155,6 +156,7 @@ impl Target {
                 ),
             ));
         }
+
         Ok((
             root,
             Access {

@@ -89,6 +89,7 @@ fn plugin(class: &str, target: Target) -> ConnectorPlugin {
     ]);
     keys.extend(csv::Options::keys());
     keys.extend(Plan::keys());
+
     let policy = Target::policy()
         .without_effect(
             [
@@ -149,6 +150,7 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
                 .collect::<Result<_>>()?,
         ),
     };
+
     let lines = |charset, schema: Schema| {
         ReadFormat::Lines(lines::Options {
             charset,
@@ -177,6 +179,7 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
         ),
         other => return Err(crate::sink::unknown_format(other)),
     };
+
     let (root, access) = target.locate(config)?;
     let mut plan = Plan::new(config, target.root_key(), selection, format);
     (plan.roots, plan.access) = (vec![root.join(config.string("topics.dir"))], access);
@@ -214,6 +217,7 @@ fn csv_options(config: &Config) -> csv::Options {
     if let Some(code) = given("csv.separator.char") {
         (options.detects_separator, options.dialect.separator) = (false, vec![code as u8]);
     }
+
     options.dialect.escape = given("csv.escape.char")
         .filter(|code| *code > 0)
         .map(|code| code as u8);

@@ -45,6 +45,7 @@ impl Envelope {
             ("file_time", _) => Time::File,
             _ => Time::Processing,
         };
+
         let key = if has_key_settings {
             Some(Self::key_schema(config)?)
         } else {
@@ -66,6 +67,7 @@ impl Envelope {
                 .map(|value| value.field(name).map(|field| field.schema.clone()))
         };
         let mut generated = Schema::structure();
+
         for name in config.list("schema.generation.key.fields") {
             generated = generated.field(
                 name,
@@ -74,6 +76,7 @@ impl Envelope {
                     .unwrap_or_else(|| Schema::string().optional().into()),
             );
         }
+
         let generated = generated
             .build()?
             .with_name(config.string("schema.generation.key.name"));
@@ -115,6 +118,7 @@ impl Envelope {
                 Data::new(Schema::timestamp(), Value::Timestamp(entry.modified_ms)),
             ),
         ];
+
         let folder = root
             .relative(&entry.path)
             .and_then(|path| path.rsplit_once('/'))
@@ -151,6 +155,7 @@ impl Envelope {
                 _ => return Err(format!("the field {name} is no Timestamp since 1970")),
             },
         };
+
         if let Some(schema) = &self.key {
             let values = schema
                 .fields()
@@ -163,6 +168,7 @@ impl Envelope {
                 .map_err(|error| format!("the key does not fit key.schema: {error}"))?;
             record.key = Data::new(schema.clone(), key);
         }
+
         record.headers[OFFSET_HEADER].value.value = Value::Int64(number.cast_signed());
         Ok(())
     }

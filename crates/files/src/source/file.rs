@@ -87,10 +87,12 @@ impl OpenFile {
                 reader
             }
         };
+
         if !reader.survey(&mut self.survey, batch.deadline)? {
             self.reader = Some(reader);
             return Ok(None);
         }
+
         while self.behind > 0
             && (!self.behind.is_multiple_of(1024) || Instant::now() < batch.deadline)
         {
@@ -99,6 +101,7 @@ impl OpenFile {
             }
             self.behind -= 1;
         }
+
         let mut stop = None;
         while self.behind == 0 && stop.is_none() && !batch.is_full() {
             let Some(item) = reader.next()? else {
@@ -114,6 +117,7 @@ impl OpenFile {
                     "{reason} (errors.tolerance=all skips such records)"
                 )));
             }
+
             (self.progress.records, self.progress.bookmark) = (number, reader.bookmark());
             self.progress.is_unterminated = reader.is_unterminated();
             self.progress.bad_records += u64::from(record.is_err());
@@ -134,6 +138,7 @@ impl OpenFile {
                 }
             }
         }
+
         self.reader = Some(reader);
         Ok(stop)
     }
@@ -153,6 +158,7 @@ impl OpenFile {
                 "records without fields get no partition columns (file.path.header gives them the path)",
             );
         }
+
         let mut record = Record::new(self.route.topic.clone(), value);
         record.partition = self.route.origin.map(|(partition, _)| partition);
         record.headers.clone_from(&self.headers);

@@ -233,6 +233,7 @@ fn reader_keys() -> Vec<Key> {
         Precision::key(),
     ];
     keys.extend(csv::Options::keys());
+
     for reader in ["delimited", "json", "text"] {
         keys.push(text(
             &format!("file_reader.{reader}.encoding"),
@@ -240,6 +241,7 @@ fn reader_keys() -> Vec<Key> {
             Charset::DOC,
         ));
     }
+
     for (extension, reader) in EXTENSIONS {
         keys.push(list(
             &format!("file_reader.agnostic.extensions.{extension}"),
@@ -327,6 +329,7 @@ fn policy() -> Policy {
             ],
             "a file is read with its own schema; choose fields with ReplaceField",
         );
+
     for reader in ["delimited", "json", "text"] {
         policy = policy
             .refuse_unless(
@@ -366,12 +369,14 @@ fn plan(config: &Config) -> Result<Plan> {
             },
         )?,
     );
+
     for (extension, reader) in EXTENSIONS.into_iter().filter(|_| is_agnostic) {
         for extension in config.list(&format!("file_reader.agnostic.extensions.{extension}")) {
             plan.formats
                 .push((extension.to_ascii_lowercase(), format(config, reader)?));
         }
     }
+
     if is_agnostic {
         let precision = Precision::new(config);
         plan.containers = vec![
@@ -380,11 +385,13 @@ fn plan(config: &Config) -> Result<Plan> {
             (Container::Parquet, ReadFormat::Parquet(precision)),
         ];
     }
+
     for uri in config.list("fs.uris").iter().filter(|uri| !uri.is_empty()) {
         plan.roots
             .push(Location::parse(uri).map_err(|reason| refusal("fs.uris", reason))?);
         expand(&plan.roots[plan.roots.len() - 1], 0)?;
     }
+
     let (interval, max_scans) = match simple_name(config.string("policy.class")) {
         "SleepyPolicy" => (
             "policy.sleepy.sleep",
@@ -404,11 +411,13 @@ fn plan(config: &Config) -> Result<Plan> {
     if let size @ 1.. = config.count("file_reader.batch_size") {
         plan.batch_size = size;
     }
+
     plan.cleanup = cleanup(config, &plan.roots)?;
     // A source that cleans up keeps no offsets that could show what it has sent.
     if plan.cleanup != Cleanup::Keep {
         plan.path_columns.withhold();
     }
+
     plan.access = Access {
         hdfs: hdfs::Settings::new(config)?,
         s3: s3::Settings::new(config, &S3)?,
@@ -419,6 +428,7 @@ fn plan(config: &Config) -> Result<Plan> {
         .hdfs
         .properties
         .extend(config.with_prefix("policy.fs."));
+
     if !config.boolean("policy.fs.fs.s3a.connection.ssl.enabled")
         && config
             .non_empty_string(S3.endpoint)
@@ -445,6 +455,7 @@ fn cleanup(config: &Config, roots: &[Location]) -> Result<Cleanup> {
                 .join(folder),
                 _ => Location::parse(folder).map_err(|reason| refusal(KEY, reason))?,
             };
+
             if roots
                 .iter()
                 .any(|root| root.store != folder.store || *root == folder)
@@ -456,6 +467,7 @@ fn cleanup(config: &Config, roots: &[Location]) -> Result<Cleanup> {
                     ),
                 ));
             }
+
             Cleanup::Move(Destination {
                 prefix: config.string("policy.cleanup.move.prefix").to_owned(),
                 ..Destination::new(folder)
@@ -526,6 +538,7 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         .collect::<Result<_>>()?;
     let names = config.list(&delimited("header_names")).to_vec();
     let numbered = |number| format!("column_{number}");
+
     // A parsed value has lost its white space, and so a tab.
     let separator = config
         .settings()
@@ -538,6 +551,7 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
                 .replace("\\001", "\x01")
         })
         .or(is_tsv.then(|| "\t".to_owned()));
+
     if separator
         .as_ref()
         .is_some_and(|text| text.contains(['\n', '\r', '"']))
@@ -547,6 +561,7 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
             "must have no line break and no quote",
         ));
     }
+
     let comment = character("format.comment")?;
     let escape = character("format.escape")?.filter(|_| is_tsv);
     let common = csv::Options::new(config);

@@ -84,6 +84,7 @@ impl PathColumns {
                     .unwrap_or(text.into()),
             )
         };
+
         let mut columns: Vec<(Text, Value)> = Vec::new();
         for (name, value) in path
             .rsplit_once('/')?
@@ -97,6 +98,7 @@ impl PathColumns {
                 (!name.is_empty()).then(|| (name, (value != NULL).then(|| unescape(value)).into())),
             );
         }
+
         (!columns.is_empty()).then_some(Self {
             columns,
             last: None,
@@ -137,6 +139,7 @@ impl Extension {
         let fields = own.fields().expect("a struct has fields");
         let mut builder = Schema::structure().fields(fields);
         let mut values = Vec::new();
+
         // Hive writes the names of folders in lower case.
         for (name, value) in columns
             .iter()
@@ -145,6 +148,7 @@ impl Extension {
             builder = builder.field(name.clone(), Schema::string().optional());
             values.push(value.clone());
         }
+
         Self {
             own: own.clone(),
             extended: builder

@@ -104,11 +104,13 @@ impl Destination {
                     .to_string(),
             );
         }
+
         let parent = root
             .relative(&entry.path)
             .and_then(|it| it.rsplit_once('/'))
             .unwrap_or_default()
             .0;
+
         // The values of partition columns are nowhere else.
         for part in parent
             .split('/')
@@ -255,6 +257,7 @@ impl Plan {
                 || part == "+tmp"
                 || part.ends_with("._COPYING_")
         };
+
         let is_moved = |cleanup: &Cleanup| matches!(cleanup, Cleanup::Move(to) if to.folder.relative(&entry.path).is_some() && root.relative(&to.folder.path).is_some());
         if self.envelope.is_none() && relative.split('/').any(is_hidden)
             || is_moved(&self.cleanup)
@@ -262,6 +265,7 @@ impl Plan {
         {
             return None;
         }
+
         let matches =
             |pattern: &AnchoredPattern, text: &str| pattern.matches(text).unwrap_or(false);
         let topic = match &self.selection {
@@ -393,6 +397,7 @@ pub(super) fn expand(root: &Location, time_ms: i64) -> Result<Location> {
         })?;
         rest = after;
     }
+
     Ok(Location {
         store: root.store.clone(),
         path: path + rest,

@@ -123,6 +123,7 @@ impl Progress {
     ) -> io::Result<Self> {
         let current = fingerprint(input, entry.size)?;
         let size = self.size.unwrap_or(0);
+
         // A large file that grows in small steps must not be read whole for each.
         let has_grown_little = entry.size > size.max(CHUNK_SIZE) && entry.size - size < size / 4;
         let whole =
@@ -136,6 +137,7 @@ impl Progress {
             } else {
                 None
             };
+
         let start = Self {
             size: Some(entry.size),
             fingerprint: Some(current),
@@ -143,6 +145,7 @@ impl Progress {
             modified_ms: Some(entry.modified_ms),
             ..Self::default()
         };
+
         let is_same = match self.fingerprint {
             _ if self.records == 0 => return Ok(start),
             _ if entry.size < size
@@ -164,6 +167,7 @@ impl Progress {
             Some(earlier) if entry.size > size => earlier == fingerprint(input, size)?,
             earlier => earlier.is_none_or(|earlier| earlier == current),
         };
+
         if !is_same {
             tracing::warn!(
                 file = &*input.name,
@@ -172,11 +176,13 @@ impl Progress {
             input.note("a file that was replaced or changed is read again from its start");
             return Ok(start);
         }
+
         // A bookmark shows that the bytes of such a file were counted as text.
         if self.bookmark.is_some() && format::is_encoded(input) == Ok(true) {
             input.note("a binary file that was taken for text is read again from its start");
             return Ok(start);
         }
+
         let start = Self {
             bad_records: self.bad_records,
             ..start
@@ -196,6 +202,7 @@ impl Progress {
                 ..start
             });
         }
+
         let is_unterminated = self.is_unterminated && entry.size == size;
         Ok(Self {
             records: self.records,

@@ -166,12 +166,14 @@ impl Scanner {
             {
                 self.plan.path_columns.withhold();
             }
+
             let Some(name) = self
                 .name_in(partition)
                 .filter(|name| is_backup || self.owns(java::hash_code(name)))
             else {
                 continue;
             };
+
             let progress = Progress::from_offset(offset).ok_or_else(|| {
                 Error::new(format!(
                     "the offset of {name} has no number `offset`; reset it"
@@ -181,6 +183,7 @@ impl Scanner {
                 self.problems
                     .insert(name.to_owned(), status::kept(&progress));
             }
+
             // The settings may have changed, so a bad file gets another attempt.
             self.files.insert(
                 name.to_owned(),
@@ -230,6 +233,7 @@ impl Scanner {
         {
             self.scan()?;
         }
+
         let deadline = Instant::now() + POLL_TIME;
         // Dead letters name their offsets. A record that has failed the task is in the first batch of the next one, whose error names it.
         let has_all_offsets = self.plan.tolerates_errors || !self.has_returned_records;
@@ -240,6 +244,7 @@ impl Scanner {
             deadline,
             has_all_offsets,
         };
+
         while self.error.is_none() && !batch.is_full() && Instant::now() < deadline {
             if let Some((root, mut file)) = self.open.take() {
                 let stop = file.read(&self.plan, &mut batch);
@@ -250,6 +255,7 @@ impl Scanner {
                 if file.input.outage().is_none() {
                     self.last_contact = Some(Instant::now());
                 }
+
                 match stop {
                     None => self.open = Some((root, file)),
                     Some(Stop::BadRecord(error)) => {
@@ -260,15 +266,18 @@ impl Scanner {
                 }
                 continue;
             }
+
             let Some(queued) = self.queue.pop_front() else {
                 break;
             };
             self.queued_bytes -= queued.unread_bytes;
+
             let name = self.plan.name(&self.roots[queued.root], &queued.entry);
             if let Err(error) = if_found(self.open_or_clean_up(&name, queued)) {
                 self.attempt_failed(&name, &error);
             }
         }
+
         if self.is_preview
             && self.error.is_none()
             && let Some((name, reason)) = self.problems.pop_first()
@@ -281,6 +290,7 @@ impl Scanner {
                 offset: None,
             }));
         }
+
         self.has_returned_records |= !batch.records.is_empty();
         self.error
             .take_if(|_| batch.records.is_empty())
@@ -355,6 +365,7 @@ impl Scanner {
         } else if age(&entry) < self.plan.min_age {
             return Ok(());
         }
+
         let reader = self.stores[root].open(&mut entry)?;
         let is_open = self.is_open_for_writing(root, &entry);
         let input = Input::new(
@@ -380,17 +391,20 @@ impl Scanner {
             .resume(&entry, &input, is_consumed, max_checksum_bytes);
         let mut progress = progress
             .map_err(|error| store::Error::new(ErrorKind::Unavailable, error.to_string()))?;
+
         // The file gets another time when it is closed, and must not count as a new delivery then.
         progress.modified_ms.take_if(|_| is_open);
         if !tracked.progress.describes(&entry) {
             tracked.seen_at = Instant::now();
         }
+
         let survey = tracked
             .survey
             .take()
             .filter(|_| progress.records > 0)
             .unwrap_or_default();
         let (name, partition) = (name.to_owned(), self.partition(name));
+
         // An earlier position would count as lying behind the records that come now.
         self.positions.remove(&partition);
         self.halt_at = None;
@@ -410,6 +424,7 @@ impl Scanner {
             key: key.into(),
             value: uri(),
         }));
+
         let mut columns = PathColumns::new(self.plan.path_columns, &self.roots[root], &entry.path);
         progress.has_columns = self.plan.path_columns.is_on() && name.contains('=');
         if columns
@@ -418,6 +433,7 @@ impl Scanner {
         {
             input.note("the records lack the partition columns of their path (file.partition.columns=below adds them)");
         }
+
         self.open = Some((
             root,
             OpenFile {
@@ -446,6 +462,7 @@ impl Scanner {
             self.positions
                 .insert(file.partition.clone(), file.progress.to_offset());
         }
+
         let tracked = self
             .files
             .get_mut(&file.name)
@@ -456,6 +473,7 @@ impl Scanner {
         if let Some(error) = outage {
             return self.attempt_failed(&file.name, &error);
         }
+
         tracked.attempts = 0;
         match fault {
             None if self.plan.must_keep(&file.progress) => {
@@ -511,11 +529,13 @@ impl Scanner {
     fn clean_up(&mut self, name: &str, root: usize, entry: &Entry) -> store::Result<()> {
         let store = &self.stores[root];
         let tracked = &self.files[name];
+
         // A writer can close the file between the first two requests.
         let is_unchanged = || store.stat(&entry.path).map(|now| now == *entry);
         if !is_unchanged()? || store.is_being_written(&entry.path)? || !is_unchanged()? {
             return Ok(());
         }
+
         match tracked.cleanup(&self.plan) {
             Cleanup::Keep => return Ok(()),
             Cleanup::Delete => store.delete(&entry.path)?,
@@ -535,6 +555,7 @@ impl Scanner {
                 }
             }
         }
+
         self.files.remove(name);
         // The next file of this name is another one.
         self.positions

@@ -155,6 +155,7 @@ fn keys(class: Class) -> Vec<Key> {
     if class != Class::Avro {
         keys.push(text(charset_key(class), "UTF-8", Charset::DOC));
     }
+
     if matches!(class, Class::Csv | Class::Json) {
         keys.extend([
             optional("value.schema", "The schema of the values, as JSON with `type`, `isOptional` and `fieldSchemas`."),
@@ -167,6 +168,7 @@ fn keys(class: Class) -> Vec<Key> {
             text("parser.timestamp.timezone", "UTC", "The zone of timestamps that have none."),
         ]);
     }
+
     if class == Class::Csv {
         let code = |name: &str, default, doc: &str| number(name, default, 0, doc).at_most(127);
         keys.extend(csv::Options::keys());
@@ -246,6 +248,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
         }
         Ok(location)
     };
+
     let input = folder("input.path")?;
     if !host::fs::from_uri_path(&input.path).is_dir() {
         return Err(refusal(
@@ -253,6 +256,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
             format!("is {}, which is no folder on this worker", input.path),
         ));
     }
+
     let moved = |key: &str, has_date_folders| match folder(key)? {
         folder if folder == input => Err(refusal(key, "must not be input.path")),
         folder => {
@@ -264,6 +268,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
             }))
         }
     };
+
     let mut plan = Plan::new(config, "input.path", selection, format(config, class)?);
     plan.cleanup = match config.lowercase("cleanup.policy").as_str() {
         "none" => Cleanup::Keep,
@@ -316,6 +321,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
             config, charset, typing,
         )))
     };
+
     match class {
         Class::LineDelimited => {
             return Ok(ReadFormat::Lines(lines::Options {
@@ -326,6 +332,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
         Class::SchemaLessJson => return json(Typing::Text),
         _ => {}
     }
+
     let declared = spooldir_schema::from_setting(config, "value.schema")?;
     let name = config.string("schema.generation.value.name").to_owned();
     if declared.is_none() && !config.boolean("schema.generation.enabled") {
@@ -334,6 +341,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
             "is needed, unless schema.generation.enabled is true",
         ));
     }
+
     let pattern = |text: &String| {
         DateTimeFormatter::new(text).map_err(|error| {
             refusal(
@@ -342,6 +350,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
             )
         })
     };
+
     let formats = config
         .list("parser.timestamp.date.formats")
         .iter()
@@ -356,6 +365,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
             Typing::Declared(schema, dates.into())
         }));
     }
+
     let columns = match declared {
         Some(schema) => Columns::Declared {
             schema,
@@ -394,6 +404,7 @@ fn csv_options(config: &Config) -> csv::Options {
             Empty::Text(String::new())
         }
     };
+
     let quote = character("csv.quote.char");
     let has_escape = quote.is_some() && !config.boolean("csv.rfc.4180.parser.enabled");
     csv::Options {

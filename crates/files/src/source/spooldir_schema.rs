@@ -45,6 +45,7 @@ fn convert(json: &Json) -> Result<Schema, String> {
         "defaultValue",
         "index",
     ];
+
     let members = |json: &Json| json.as_object().cloned().unwrap_or_default();
     if let Some(unknown) = members(json)
         .keys()
@@ -55,6 +56,7 @@ fn convert(json: &Json) -> Result<Schema, String> {
             MEMBERS.join(", ")
         ));
     }
+
     let text = |json: &Json| {
         json.as_str()
             .map_or_else(|| json.to_string(), str::to_owned)
@@ -84,6 +86,7 @@ fn convert(json: &Json) -> Result<Schema, String> {
             ));
         }
     };
+
     for (name, value) in members(&json["parameters"]) {
         schema = schema.with_parameter(name, text(&value));
     }
@@ -107,6 +110,7 @@ fn convert(json: &Json) -> Result<Schema, String> {
     if json["defaultValue"].is_null() {
         return Ok(schema);
     }
+
     let default = typed::from_text(&schema, &text(&json["defaultValue"]), &Dates::default());
     schema
         .with_default(default.map_err(|reason| format!("has a default that {reason}"))?)

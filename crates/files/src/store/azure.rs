@@ -59,6 +59,7 @@ impl Settings {
                 format!("is set beside {KEY}; remove one of them"),
             ));
         }
+
         let connection = Connection {
             endpoint: endpoint(config, &["azblob.endpoint", "store.url"])?,
             proxy: PROXY.read(config)?,

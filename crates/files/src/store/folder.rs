@@ -23,6 +23,7 @@ impl Store for Folder {
             found(entry(path.to_owned(), &metadata));
             return Ok(());
         }
+
         let mut folders = Vec::new();
         list_one(native(path), &mut folders, found).map_err(failed("list", path))?;
         while let Some(folder) = folders.pop().filter(|_| is_recursive) {

@@ -54,6 +54,7 @@ impl Settings {
             .non_empty_string(PATH)
             .map(resources::require_path)
             .transpose()?;
+
         let credentials = match (config.non_empty_string(PATH), config.non_empty_secret(JSON)) {
             (Some(_), Some(_)) => {
                 return Err(refusal(
@@ -69,6 +70,7 @@ impl Settings {
                 .transpose()
                 .map_err(|error| unusable(JSON, error))?,
         };
+
         let connection = Connection {
             endpoint: endpoint(config, &["gcs.endpoint", "store.url"])?,
             proxy: PROXY.read(config)?,

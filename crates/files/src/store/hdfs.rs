@@ -73,6 +73,7 @@ impl Settings {
             .as_deref()
             .map(connect_api::resources::require_path)
             .transpose()?;
+
         if let Some(folder) = settings
             .config_folder
             .as_ref()
@@ -83,6 +84,7 @@ impl Settings {
                 format!("is {folder}, which is no folder on this worker"),
             ));
         }
+
         settings.config_folder = settings
             .config_folder
             .or(text("hadoop.home").map(|home| home + "/etc/hadoop"));
@@ -113,10 +115,12 @@ impl Hdfs {
             url: url.to_owned(),
         };
         let mut properties = settings.properties.clone();
+
         // The worker retries, and shows meanwhile what is wrong.
         properties
             .entry("dfs.client.failover.max.attempts".to_owned())
             .or_insert_with(|| "3".to_owned());
+
         // The client of the key management server takes the provider of the process. An error means that there is one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = ClientBuilder::new()
@@ -135,6 +139,7 @@ impl Hdfs {
         if let Some(keytab) = &settings.keytab {
             builder = builder.with_kerberos_keytab(keytab);
         }
+
         let client = match builder.build() {
             Ok(client) => client,
             // Files outside of encryption zones need no keys.
@@ -244,6 +249,7 @@ impl Store for Hdfs {
                 Box::pin(self.client.mkdirs(folder, 0o755, true)),
             )?;
         }
+
         let moved = self
             .caller
             .call("move", from, Box::pin(self.client.rename(from, to, true)));
@@ -332,6 +338,7 @@ impl Caller {
                 format!("no response within {REQUEST_TIMEOUT:?}"),
             ),
         };
+
         // The other lines are a stack trace of Java.
         let reason = reason.lines().next().unwrap_or_default();
         Err(Error::new(

@@ -51,6 +51,7 @@ impl Store for Objects {
                 break;
             }
         }
+
         if is_empty && !path.is_empty() {
             if_found(self.stat(path))?
                 .into_iter()
@@ -163,6 +164,7 @@ pub(super) fn endpoint(config: &Config, keys: &[&str]) -> connect_api::Result<Op
     let Some((key, url)) = given.find(|(_, url)| !url.is_empty()) else {
         return Ok(None);
     };
+
     let url = if url.contains("://") {
         url.to_owned()
     } else {

@@ -177,6 +177,7 @@ impl Settings {
                 format!("and {} must be given together", names.keys[1]),
             ));
         }
+
         let classes = config
             .non_empty_string(names.provider)
             .unwrap_or("DefaultCredentialsProvider");
@@ -188,6 +189,7 @@ impl Settings {
                 ),
             )
         };
+
         let providers = classes
             .split(',')
             .map(provider)
@@ -203,6 +205,7 @@ impl Settings {
                 format!("would not use {}; remove one of them", names.keys[0]),
             ));
         }
+
         let [arn, session_name, external_id, _] = names
             .role
             .map(|key| config.non_empty_string(key).map(str::to_owned));
@@ -212,12 +215,14 @@ impl Settings {
                 format!("assumes a role; name it in {}", names.role[0]),
             ));
         }
+
         if arn.is_none() && (session_name.is_some() || external_id.is_some()) {
             return Err(refusal(
                 names.role[0],
                 "is missing beside the other settings of the role",
             ));
         }
+
         Ok(Self {
             endpoint: endpoint(config, &[names.endpoint])?,
             config: aws::Config {

@@ -66,6 +66,7 @@ fn csv_is_read_as_people_save_it() {
         &utf16("\u{feff}a\tb\r\n1\té\r\n2\ty\r\n"),
         &[gzip("a,b\n1,é\n".as_bytes()), gzip(b"2,y\n")].concat(),
     ];
+
     for file in files {
         assert_eq!(
             read(&csv(), file),
@@ -95,6 +96,7 @@ fn a_title_above_words_is_skipped() {
             );
         }
     }
+
     for (file, expected) in [
         (
             "Sales,\narea,2024\nnorth,1\n",
@@ -272,6 +274,7 @@ fn nested() -> (Arc<Schema>, Vec<Value>) {
         )
         .build()
         .unwrap();
+
     let row = |price: Option<i128>, items: Value, times: Vec<(&str, Value)>| {
         Value::Struct(
             [
@@ -282,6 +285,7 @@ fn nested() -> (Arc<Schema>, Vec<Value>) {
             .into(),
         )
     };
+
     let tags = |tags: &[Option<&str>]| {
         Value::Struct([Value::array(tags.iter().map(|tag| Value::from(*tag)))].into())
     };
@@ -341,6 +345,7 @@ fn write(format: &mut WriteFormat) -> Vec<u8> {
             writer.flush(&mut file).unwrap();
         }
     }
+
     let mut encoded = Vec::new();
     writer
         .encode(Box::new(&file[..]))
@@ -423,6 +428,7 @@ fn damage_to_any_byte_of_orc_causes_no_panic() {
         damaged[index] ^= 1 << (index % 8);
         fuzz::orc(&damaged);
     }
+
     for length in 1..file.len() {
         assert_eq!(
             read(&ReadFormat::Orc(Precision::Exact), &file[..length]),
@@ -450,6 +456,7 @@ fn parquet_is_read_on_in_a_later_row_group() {
         .encode(Box::new(&spool[..]))
         .read_to_end(&mut file)
         .unwrap();
+
     let mut reader = format.open(Input::from_bytes(file.into())).unwrap();
     assert_eq!(reader.skip(2, None), 1);
     assert!(matches!(reader.next(), Ok(Some(Item::Record(data))) if data.value == row(1)));
@@ -460,11 +467,13 @@ fn counts_that_no_bytes_stand_for_are_refused() {
     let refusal = |format: ReadFormat, file: Vec<u8>| {
         format!("{:?}", format.open(Input::from_bytes(file.into())).err())
     };
+
     // One stripe of 2^35 rows, and a struct without fields.
     let orc = b"ORC\x1a\x09\x20\x01\x28\x80\x80\x80\x80\x80\x01\x22\x02\x08\x0c\x08\x0f\x02";
     assert!(
         refusal(ReadFormat::Orc(Precision::Exact), orc.to_vec()).contains("rows, but no columns")
     );
+
     // 65,536 groups, each within the one before.
     for (start, reason) in [
         (&b"\x15\x02\x19"[..], "300 levels"),
@@ -480,6 +489,7 @@ fn counts_that_no_bytes_stand_for_are_refused() {
             b"\0",
         ]
         .concat();
+
         let parquet = [
             &b"PAR1"[..],
             &footer,
@@ -526,6 +536,7 @@ fn a_member_that_is_always_null_causes_no_other_type_in_the_next_file() {
             };
             data.schema.unwrap()
         });
+
         let scalars = schemas.each_ref().map(|schema| {
             let describe = |name| Some(format!("{name}:{:?}", schema.field(name)?.schema.kind()));
             ["a", "c"]

@@ -99,6 +99,7 @@ impl Lake {
                 offset: it.offset,
                 checksum: 7,
             }));
+
         let reply = self.task.put(&batch).await?;
         self.task.put(&[]).await.map(|_| reply)
     }
@@ -196,6 +197,7 @@ async fn upserts_stay_right_and_compact_through_restarts() {
             "2",
         ),
     ];
+
     let mut lake = Lake::new(&[TABLE, UPSERTS, brief]).await;
     let mut model = BTreeMap::new();
     for round in 0..40_i64 {
@@ -210,6 +212,7 @@ async fn upserts_stay_right_and_compact_through_restarts() {
                 batch.push(record(id, &[("n", n.into())]));
             }
         }
+
         lake.write(batch).await.unwrap();
         assert_eq!(
             rows(&lake.settings),
@@ -232,6 +235,7 @@ async fn small_and_large_commits_share_the_index() {
         &[("iceberg.tables.upkeep-enabled", "false")],
     ])
     .await;
+
     for (round, count) in [3, 5100, 3, 5100, 3, 3].into_iter().enumerate() {
         if round == 5 {
             lake.task = start(&lake.settings).await;
@@ -318,6 +322,7 @@ async fn a_large_value_follows_its_key_wherever_the_commits_are() {
             Some("__debezium.oldkey"),
         ));
     }
+
     for size in 1..=events.len() {
         let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
         for batch in events.chunks(size) {
@@ -371,6 +376,7 @@ async fn keys_that_move_to_other_partitions_are_a_loss_and_replaced_nulls_a_warn
             ..Record::new("t", value)
         }]
     };
+
     let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
     lake.write(typed(Schema::int32(), 1_i32.into()))
         .await
@@ -380,6 +386,7 @@ async fn keys_that_move_to_other_partitions_are_a_loss_and_replaced_nulls_a_warn
         .assigned(&[TopicPartition::new("t", 1)])
         .await
         .unwrap();
+
     let error = lake
         .write(typed(Schema::int64(), 1_i64.into()))
         .await
@@ -393,6 +400,7 @@ async fn a_bad_record_is_rejected_and_adds_no_column() {
     lake.settings
         .insert("errors.tolerance".to_owned(), "all".to_owned());
     lake.task = start(&lake.settings).await;
+
     let list = Value::array([
         Value::array([1_i64.into(), Value::Null]),
         Value::array([]),
@@ -491,6 +499,7 @@ async fn only_old_orphans_of_the_sink_are_deleted() {
         live,
     ];
     fs::write(&paths[0], "x").unwrap();
+
     for path in &paths[1..] {
         fs::File::options()
             .create(true)
@@ -500,6 +509,7 @@ async fn only_old_orphans_of_the_sink_are_deleted() {
             .set_modified(SystemTime::UNIX_EPOCH)
             .unwrap();
     }
+
     lake.task = start(&lake.settings).await;
     lake.write(vec![record(1, &[])]).await.unwrap();
     assert_eq!(paths.map(|path| path.exists()), [true, false, true, true]);

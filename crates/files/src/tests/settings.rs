@@ -51,6 +51,7 @@ fn what_cannot_be_obeyed_is_refused_by_its_name() {
         ("logs.dir", "/topics/"),
         ("timezone", "Mars"),
     ];
+
     let source: Pairs<'_> = &[
         ("fs.uris", "ftp://127.0.0.1/x"),
         ("policy.class", "CronPolicy"),
@@ -59,6 +60,7 @@ fn what_cannot_be_obeyed_is_refused_by_its_name() {
         ("file_reader.delimited.encoding", "EBCDIC"),
         ("file_reader.delimited.settings.schema", "int,date"),
     ];
+
     for (class, base, wrong) in [("S3Sink", S3, sink), ("FsSource", FS, source)] {
         assert_eq!(refusal(class, &[base]), None);
         for pair in wrong {
@@ -83,6 +85,7 @@ fn settings_without_effect_beside_others_are_named() {
             ],
         ],
     );
+
     let notices = plugin("S3Sink")
         .connector
         .definition

@@ -63,6 +63,7 @@ pub(super) fn files(folder: &Path) -> Vec<(String, String)> {
             _ => {}
         }
     }
+
     found.sort();
     found
 }
@@ -124,6 +125,7 @@ async fn a_task_that_slept_through_many_commits_adds_nothing() {
     for first in [0, 2, 4, 6, 8] {
         successor.put(&numbers(first..first + 2)).await.unwrap();
     }
+
     let before = files(folder.path());
     assert_eq!(
         zombie
@@ -253,6 +255,7 @@ async fn partitioners_and_rotation_cut_and_name_files() {
             "t/k=..%2F..%2Fx/t+0+0+0.csv: k ../../x t/k=a,b/t+0+1+1.csv: k \"a,b\" ",
         ),
     ];
+
     for (more, records, expected) in cases {
         let folder = tempdir().unwrap();
         sink(folder.path(), more).put(&records).await.unwrap();
@@ -275,6 +278,7 @@ async fn a_change_of_the_schema_follows_the_compatibility() {
             Value::Struct(vec![1.into(); fields.len()].into()),
         )
     };
+
     for (compatibility, expected) in [
         ("NONE", r#"{"a":1}|{"a":1,"b":1}|"#),
         ("BACKWARD", r#"{"a":1}|{"a":1,"b":1}{"a":1,"b":null}|"#),
@@ -342,6 +346,7 @@ async fn sinks_of_one_name_with_other_folders_do_not_take_each_others_offsets() 
     let without_ids = serde_json::json!({"next_offset": 6, "files": [{"staged": log.join("gone"), "path": path}]});
     fs::create_dir_all(&log).unwrap();
     fs::write(log.join(format!("{:020}.json", 0)), without_ids.to_string()).unwrap();
+
     for (topics_dir, rewind) in [
         ("us", None),
         ("topics", None),
@@ -398,10 +403,12 @@ async fn a_commit_with_a_malformed_member_is_refused() {
         while let Ok(mut children) = fs::read_dir(&path) {
             path = children.next().unwrap().unwrap().path();
         }
+
         let mut commit: serde_json::Value =
             serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         commit[key] = true.into();
         fs::write(&path, commit.to_string()).unwrap();
+
         let error = sink(folder.path(), &[])
             .put(&numbers(2..4))
             .await

@@ -100,6 +100,7 @@ async fn a_grown_file_goes_on_and_a_replaced_one_begins_anew() {
         (append, "3\n", 1),
         (put, "n\n7\n8\n9\n10\n", 4),
     ];
+
     for (change, text, count) in steps {
         change(folder.path(), "a.csv", text);
         let mut source = Source::start("FsSource", &settings, offsets).await;
@@ -120,6 +121,7 @@ async fn offsets_of_the_java_connector_go_on() {
             serde_json::from_value(offset).unwrap(),
         )
     };
+
     let offsets = [
         offset("a.csv", json!({"offset": 2, "file-size": 6, "eof": true})),
         offset("b.csv", json!({"offset": 1, "file-size": 6, "eof": false})),
@@ -221,12 +223,14 @@ async fn only_offsets_of_deleted_files_are_forgotten() {
     .await;
     source.until(|it| it.seen.len() == 3).await;
     fs::remove_file(folder.path().join("in/a.csv")).unwrap();
+
     let only_c = settings(
         folder.path(),
         &[FS, &[("file.forget.ms", "0"), ("policy.regexp", "^c")]],
     );
     let mut source = Source::start("FsSource", &only_c, source.offsets).await;
     source.until(|it| it.offsets.len() < 3).await;
+
     let mut names: Vec<_> = source
         .offsets
         .keys()
@@ -265,6 +269,7 @@ async fn late_files_in_the_folder_of_the_period_before_are_read() {
             &format!("n\n{number}\n"),
         );
     }
+
     let of = |uri: &str| settings(folder.path(), &[FS, &[("fs.uris", uri)]]);
     let mut before = Source::start(
         "FsSource",
@@ -323,6 +328,7 @@ async fn a_declared_schema_gives_types_and_guesses_nothing() {
             r#"{"id":2,"price":null,"at":2500}"#
         ]
     );
+
     for (seen, reason) in source.seen[2..].iter().zip([
         r#"price is "1,5""#,
         r#"price is "1.555""#,
@@ -358,6 +364,7 @@ async fn check(file: (&str, &str), more: Pairs<'_>, records: &str, status: &str)
             &[("policy.recursive", "true"), ("policy.sleepy.sleep", "50")],
         ],
     );
+
     for (key, value) in more {
         let prefix = if key.starts_with('.') {
             "file_reader.delimited.settings"
@@ -366,11 +373,13 @@ async fn check(file: (&str, &str), more: Pairs<'_>, records: &str, status: &str)
         };
         settings.insert(format!("{prefix}{key}"), (*value).to_owned());
     }
+
     let mut source = Source::start("FsSource", &settings, SourceOffsets::new()).await;
     source
         .until(|it| it.task.progress().lag_bytes == Some(0))
         .await;
     assert_eq!(source.seen.concat().replace('"', "'"), records, "{file:?}");
+
     let shown = source.status() + &source.task.progress().warnings.concat();
     assert!(
         shown.contains(status) && shown.is_empty() == status.is_empty(),
@@ -385,6 +394,7 @@ async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
     let gaps = ("a.csv", "a,b\n,\n");
     check(titled, &[], "{'a':'1','b':'2'}", "rows_to_skip=0").await;
     check(titled, &[(".rows_to_skip", "0")], "", "line 2").await;
+
     let padded = ("a.csv", "T,,\na,b,c\nx,y,z\n");
     check(padded, &[], "{'a':'x','b':'y','c':'z'}", "rows_to_skip=0").await;
     check(
@@ -394,6 +404,7 @@ async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
         "",
     )
     .await;
+
     let named = [(".rows_to_skip", "0"), (".header_names", "T,U,V")];
     check(
         padded,
@@ -445,6 +456,7 @@ async fn dialects_of_excel_spark_and_hive_are_read() {
         "plain text",
     )
     .await;
+
     for spark in ["a.csv", "a.tsv"].map(|name| (name, "a\n\"5\\\" x\"\n")) {
         check(spark, &[], "", "format.quote_escape").await;
         check(
@@ -455,6 +467,7 @@ async fn dialects_of_excel_spark_and_hive_are_read() {
         )
         .await;
     }
+
     let hive = [
         (".schema", "int,string"),
         (".format.delimiter", r"\u0001"),
@@ -523,6 +536,7 @@ async fn a_json_file_has_one_schema_also_while_it_grows() {
         source.until(|it| it.seen.len() == count).await;
         append(folder.path(), "a.json", "{\"a\":2}\n");
     }
+
     assert_eq!(source.seen[0], r#"{"a":null,"b":null}"#);
     assert_eq!(
         [3000, 3002, 3003].map(|index| &source.seen[index]),
@@ -540,6 +554,7 @@ async fn a_file_with_skipped_records_is_not_deleted() {
             &[("errors.tolerance", "all"), ("policy.cleanup", "delete")],
         ],
     );
+
     let mut offsets = SourceOffsets::new();
     for _ in 0..2 {
         put(folder.path(), "c.csv", "n\n3\n");
@@ -568,12 +583,14 @@ async fn a_change_in_the_middle_of_a_file_is_noticed_and_a_new_time_is_none() {
             SourceOffsets::new(),
         )
         .await;
+
         for (seconds, middle, count) in [(1, 1, 3), (2, 1, 3), (3, 2, 6), (4, 2, 6)] {
             put(
                 folder.path(),
                 "a.log",
                 &format!("{padding}\n{middle}\n{padding}\n"),
             );
+
             let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
             fs::File::options()
                 .append(true)
@@ -581,6 +598,7 @@ async fn a_change_in_the_middle_of_a_file_is_noticed_and_a_new_time_is_none() {
                 .unwrap()
                 .set_modified(time)
                 .unwrap();
+
             let modified = json!(seconds * 1000);
             source
                 .until(|it| {
@@ -613,6 +631,7 @@ async fn a_connector_that_has_run_without_partition_columns_gets_none_unasked() 
         let mut source = Source::start("FsSource", &first, SourceOffsets::new()).await;
         source.until(|it| !it.seen.is_empty()).await;
         put(folder.path(), "k=b/a.csv", "n\n2\n");
+
         let mut source = Source::start(
             "FsSource",
             &settings(folder.path(), &[FS, &[recursive]]),
@@ -628,6 +647,7 @@ async fn a_connector_that_has_run_without_partition_columns_gets_none_unasked() 
             (expected, warnings)
         );
     }
+
     check(
         ("k=a/a.csv", "n\n1\n"),
         &[("policy.cleanup", "delete")],
@@ -682,6 +702,7 @@ async fn the_memory_for_parquet_and_avro_has_a_setting() {
         &[0; 16],
     ]
     .concat();
+
     for file in [&avro[..], include_bytes!("large/dictionary.parquet")] {
         let folder = folder(&[]);
         fs::write(folder.path().join("in/a"), file).unwrap();
@@ -693,12 +714,14 @@ async fn the_memory_for_parquet_and_avro_has_a_setting() {
         source
             .until(|it| it.status().contains("file.max.memory.bytes"))
             .await;
+
         let mut source = Source::start(
             "FsSource",
             &settings(folder.path(), &[FS]),
             SourceOffsets::new(),
         )
         .await;
+
         while source
             .task
             .poll(client::ByteCount::mib(1))

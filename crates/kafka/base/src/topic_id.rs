@@ -60,6 +60,7 @@ impl FromStr for TopicId {
         if digits.len() != TEXT_LENGTH {
             return Err(invalid());
         }
+
         let mut bits = 0u128;
         for (i, digit) in digits.iter().enumerate() {
             let sextet = ALPHABET

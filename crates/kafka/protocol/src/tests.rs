@@ -27,12 +27,14 @@ fn headers_of_old_and_flexible_requests() {
         old,
         b"\0\0\0\x15\0\x0c\0\0\0\0\0\x07\0\x01c\0\x01g\0\0\0\x01\0\x01m"
     );
+
     // The client id keeps its 16-bit length where everything else is compact.
     let flexible = frame(&encode_request(7, Some("c".into()), &request, 4).unwrap());
     assert_eq!(
         flexible,
         b"\0\0\0\x16\0\x0c\0\x04\0\0\0\x07\0\x01c\0\x02g\0\0\0\x01\x02m\0\0"
     );
+
     let mut reader = Reader::new(flexible[4..].to_vec());
     let (key, header) = read_request_header(&mut reader).unwrap();
     assert_eq!(
@@ -43,6 +45,7 @@ fn headers_of_old_and_flexible_requests() {
         HeartbeatRequest::decode(&mut reader, header.request_api_version),
         Ok(request)
     );
+
     let anonymous = frame(&encode_request(7, None, &ApiVersionsRequest::default(), 0).unwrap());
     assert_eq!(anonymous, b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\xff\xff");
 }
@@ -55,6 +58,7 @@ fn the_header_of_a_request_is_read_in_versions_that_do_not_exist() {
         (key, header.request_api_version, reader.remaining()),
         (ApiKey::ApiVersions, 99, 4)
     );
+
     for unknown in [*b"\x03\xe7\0\0", *b"\xff\xff\0\0"] {
         let result = read_request_header(&mut Reader::new(unknown.to_vec()));
         assert!(matches!(
@@ -83,6 +87,7 @@ fn only_api_versions_answers_with_the_oldest_header() {
         .unwrap(),
     );
     assert_eq!(answer[4..10], [0, 0, 0, 7, 0, 35]);
+
     let (correlation_id, answer) =
         decode_response::<ApiVersionsRequest>(answer[4..].to_vec().into(), 3).unwrap();
     assert_eq!((correlation_id, answer.error_code), (7, 35));
@@ -121,6 +126,7 @@ fn a_field_the_version_lacks_is_dropped_only_if_it_may_be() {
         ..Default::default()
     };
     assert!(request.to_bytes(4).is_ok(), "the session id is ignorable");
+
     let forgotten = fetch::request::ForgottenTopic {
         topic: "t".into(),
         ..Default::default()
@@ -147,6 +153,7 @@ fn a_field_the_version_lacks_is_dropped_only_if_it_may_be() {
             version: 6
         })
     );
+
     let request = FetchRequest {
         replica_id: 1,
         ..Default::default()
@@ -171,6 +178,7 @@ fn null_where_the_version_has_none() {
         }],
         ..Default::default()
     };
+
     let message = "MetadataResponse";
     let field = "name";
     assert!(topic.to_bytes(12).is_ok());
@@ -232,6 +240,7 @@ fn metadata_records_in_their_frame() {
         b"\x01\x02\0\x02t\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0".as_slice()
     );
     assert_eq!(MetadataRecord::from_frame(frame), Ok(record));
+
     let change = PartitionChangeRecord {
         topic_id,
         isr: Some(vec![1]),
@@ -242,6 +251,7 @@ fn metadata_records_in_their_frame() {
         MetadataRecord::from_frame(change.to_frame(change.latest_version()).unwrap()),
         Ok(change)
     );
+
     let bad: [&[u8]; 5] = [
         b"",
         b"\x02\x02\0",
@@ -249,6 +259,7 @@ fn metadata_records_in_their_frame() {
         b"\x01\x02\x63",
         b"\x01\xff\xff\xff\x0f\0",
     ];
+
     for frame in bad {
         assert!(
             MetadataRecord::from_frame(Bytes::from_static(frame)).is_err(),
@@ -266,6 +277,7 @@ fn coordinator_records_carry_kind_and_version() {
     };
     let bytes = to_record_key(&key).unwrap();
     assert_eq!(bytes, b"\0\x01\0\x01g\0\x01t\0\0\0\x02".as_slice());
+
     let mut reader = Reader::new(bytes);
     assert_eq!(read_record_kind(&mut reader), Ok(OffsetCommitKey::KEY));
     assert_eq!(from_record_key(&mut reader), Ok(key));

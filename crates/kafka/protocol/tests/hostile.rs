@@ -74,17 +74,20 @@ fn memory_follows_the_bytes_that_came() {
                     worst = (per_byte, format!("{} v{version}, {what}", codec.name));
                 }
             };
+
             let mut chance = Chance(version as u64);
             for round in 0..8 {
                 let random: Vec<u8> = (0..chance.below(500))
                     .map(|_| chance.next() as u8)
                     .collect();
                 check(&random, "random bytes");
+
                 // Few large numbers, so that lengths are believable and much decodes.
                 let small: Vec<u8> = (0..2000)
                     .map(|_| [0, 0, 0, 1, 2, 3][chance.below(6) as usize])
                     .collect();
                 check(&small, "small numbers");
+
                 let mut lying = make(&messages[codec.name], version, round);
                 for _ in 0..lying.len() / 10 + 1 {
                     if lying.is_empty() {
@@ -95,11 +98,13 @@ fn memory_follows_the_bytes_that_came() {
                     check(&lying, "lying lengths");
                 }
             }
+
             for byte in [0, 1, 2, 0x7f, 0xff] {
                 check(&vec![byte; 4000], "one byte repeated");
             }
         }
     }
+
     println!(
         "at most {} bytes of memory for a byte: {}",
         worst.0, worst.1

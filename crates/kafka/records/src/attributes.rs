@@ -130,6 +130,7 @@ mod tests {
             (none.with_control(true), 32),
             (none.with_delete_horizon(true), 64),
         ];
+
         for (attributes, bits) in cases {
             assert_eq!(attributes.0, bits);
         }

@@ -124,14 +124,17 @@ impl Batches {
         let Some(prefix) = self.rest.first_chunk::<LOG_OVERHEAD>() else {
             return Ok(None);
         };
+
         let batch_length = i32::from_be_bytes([prefix[8], prefix[9], prefix[10], prefix[11]]);
         if batch_length < (HEADER_LEN - LOG_OVERHEAD) as i32 {
             return Err(Error::BatchLength(batch_length));
         }
+
         let size = LOG_OVERHEAD + batch_length as usize;
         if self.rest.len() < size {
             return Ok(None);
         }
+
         let header = BatchHeader::read(&self.rest)?;
         Ok(Some(RecordBatch {
             header,

@@ -262,11 +262,13 @@ impl BatchBuilder {
         if self.is_empty() && !self.header.attributes.has_delete_horizon() {
             self.header.base_timestamp = entry.timestamp;
         }
+
         let timestamp_delta = entry.timestamp.wrapping_sub(self.header.base_timestamp);
         let len = entry.len(timestamp_delta, offset_delta);
         if batch_length(self.batch.len() + len).is_none() {
             return Err(OutOfRange::Size);
         }
+
         varint::write_i64(len as i64, &mut self.batch);
         entry.write(timestamp_delta, offset_delta, &mut self.batch);
         self.next_delta = i64::from(offset_delta) + 1;
@@ -302,12 +304,14 @@ impl BatchBuilder {
             last_offset_delta,
             batch,
         } = self;
+
         let last_delta = i32::try_from((next_delta - 1).max(0))
             .expect("deltas are checked when they are appended");
         header.last_offset_delta = last_offset_delta.unwrap_or(last_delta);
         if header.record_count == 0 {
             return Bytes::copy_from_slice(&header.emptied().to_bytes());
         }
+
         let (compression, batch) = match codec.compression() {
             Compression::None => (Compression::None, batch),
             compression => (compression, compressed(&batch[HEADER_LEN..], codec)),

@@ -126,6 +126,7 @@ impl ControlRecord {
         let Some(&[v0, v1, epoch @ ..]) = value.first_chunk::<6>() else {
             return Err(Error::ControlValue(control_type));
         };
+
         check_version([v0, v1])?;
         let coordinator_epoch = i32::from_be_bytes(epoch);
         Ok(Self::EndTransaction(EndTransactionMarker {

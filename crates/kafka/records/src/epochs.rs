@@ -32,6 +32,7 @@ pub fn with_true_epochs(batches: Bytes, mut before: LeaderEpoch, newest: LeaderE
         said.push((position, batch.partition_leader_epoch));
         position += batch.size_in_bytes();
     }
+
     let mut changed = Vec::new();
     for (nth, (position, epoch)) in said.iter().enumerate() {
         let behind = said.get(nth + 1).map(|(_, epoch)| *epoch);
@@ -40,6 +41,7 @@ pub fn with_true_epochs(batches: Bytes, mut before: LeaderEpoch, newest: LeaderE
             None => before = *epoch,
         }
     }
+
     if changed.is_empty() {
         return batches;
     }

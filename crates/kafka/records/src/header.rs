@@ -103,8 +103,10 @@ impl BatchHeader {
         if self.batch_length < MIN_BATCH_LENGTH {
             return Err(Error::BatchLength(self.batch_length));
         }
+
         let base_offset = self.base_offset.0;
         let last_offset_delta = self.last_offset_delta;
+
         // The next offset must exist too.
         let next_offset = base_offset.checked_add(i64::from(last_offset_delta) + 1);
         if base_offset < 0 || last_offset_delta < 0 || next_offset.is_none() {
@@ -113,6 +115,7 @@ impl BatchHeader {
                 last_offset_delta,
             });
         }
+
         if self.record_count < 0 {
             return Err(Error::RecordCount(self.record_count));
         }

@@ -148,6 +148,7 @@ impl Iterator for RecordReader<'_> {
         }
         let index = self.index;
         self.index += 1;
+
         let read = self.read();
         let is_last = self.index == self.record_count;
         let after = if is_last && read.is_ok() {
@@ -155,6 +156,7 @@ impl Iterator for RecordReader<'_> {
         } else {
             0
         };
+
         // That the data is broken says more than that a record ends early.
         let error = match (self.input.failed.take(), read) {
             (Some(error), _) => error,
@@ -319,6 +321,7 @@ pub(crate) fn renumber(
             (None, rest) => rest.map_err(|fault| Error::Record { index, fault })?,
         };
         let mut is_full = encoder.write(&head).is_err();
+
         while rest > 0 && !is_full {
             let length = input.bytes_left().min(rest);
             if length == 0 {
@@ -331,6 +334,7 @@ pub(crate) fn renumber(
             input.at += length;
             rest -= length;
         }
+
         if is_full {
             return Ok(None);
         }

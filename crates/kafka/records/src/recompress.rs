@@ -17,6 +17,7 @@ pub fn recompress(batch: &RecordBatch, codec: Codec, limit: usize) -> Result<Rec
     };
     let mut encoder = encoder(codec, usize::MAX);
     let mut write = |piece: &[u8]| encoder.write(piece).expect("there is no limit");
+
     if batch.record_count > 0 {
         match Inflater::new(batch.compression()?, batch.body_slice(), limit)? {
             None => write(batch.body_slice()),
@@ -29,6 +30,7 @@ pub fn recompress(batch: &RecordBatch, codec: Codec, limit: usize) -> Result<Rec
             },
         }
     }
+
     sealed(
         batch.header(),
         codec,

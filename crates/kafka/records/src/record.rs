@@ -207,6 +207,7 @@ impl<'a> Record<'a> {
                 last: batch.last_offset_delta,
             });
         }
+
         Ok(Self {
             offset: batch.offset(offset_delta),
             timestamp: batch.timestamp(read.timestamp_delta),
@@ -302,6 +303,7 @@ impl<B> RawRecord<B> {
         if fields.left() > 0 {
             return Err(RecordFault::LeftOver(fields.left()));
         }
+
         Ok(Self {
             attributes,
             timestamp_delta,

@@ -297,6 +297,7 @@ fn check_rest(rest: &[u8]) -> Result<(), ValidationError> {
     if !(0..=MAGIC).contains(&magic) {
         return Err(Error::Magic(magic).into());
     }
+
     if rest.len() - LOG_OVERHEAD < length as usize {
         Ok(())
     } else {
@@ -371,12 +372,14 @@ fn check_header(header: &BatchHeader) -> Result<(), ValidationError> {
     if header.base_offset.0 != 0 {
         return Err(ValidationError::BaseOffset(header.base_offset.0));
     }
+
     if record_count == 0 || record_count - 1 != last_offset_delta {
         return Err(ValidationError::RecordCount {
             record_count,
             last_offset_delta,
         });
     }
+
     if header.is_control() {
         return Err(ValidationError::Control);
     }
@@ -421,6 +424,7 @@ fn walk(
         (true, Some(_)) => reader.into_copy(),
         (false, _) => renumber(encoder(codec, max_size), header, body, limit)?,
     };
+
     let encoded = encoded.ok_or(Error::TooLarge { limit: max_size })?;
     Ok(RecordScan {
         max_timestamp,
@@ -459,6 +463,7 @@ fn check_claimed_timestamps(
         return Ok(());
     }
     let Window { earliest, latest } = window;
+
     // With the mark of log append time, all records have the greatest.
     let first = match header.timestamp_type() {
         TimestampType::CreateTime => header.base_timestamp,
@@ -490,6 +495,7 @@ fn check_records(
     let mut is_claim_refused = false;
     let mut max_timestamp = NO_TIMESTAMP;
     let mut in_order = true;
+
     for (index, record) in (0..).zip(reader) {
         let record = record?;
         in_order &= record.offset_delta == index;
@@ -509,10 +515,12 @@ fn check_records(
                 claims_append_time && !(check_timestamps && record.timestamp != NO_TIMESTAMP);
             continue;
         };
+
         if errors.len() < MAX_RECORD_ERRORS {
             errors.push(RecordError { index, reason });
         }
     }
+
     if is_claim_refused {
         return Err(ValidationError::LogAppendTime);
     }

@@ -104,6 +104,7 @@ mod tests {
             1 << 27,
             1 << 34,
         ];
+
         for value in
             edges
                 .into_iter()

@@ -91,6 +91,7 @@ fn the_hot_path_allocates_nothing() {
             accepted.header.to_bytes()
         };
         assert_eq!(allocated_by(produce), 0, "{compression}");
+
         let read = || {
             for batch in Batches::new(bytes.clone()) {
                 let batch = batch.unwrap();
@@ -125,6 +126,7 @@ fn the_walk_of_uncompressed_records_allocates_nothing() {
 fn a_bomb_is_stopped_at_the_limit() {
     const LIMIT: usize = 1 << 20;
     let zeros = vec![0; 16 << 20];
+
     // The best that each format can do with nothing but zeros.
     for (compression, least_ratio) in [
         (Compression::Gzip, 1000),
@@ -136,6 +138,7 @@ fn a_bomb_is_stopped_at_the_limit() {
         Codec::new(compression).compress(&zeros, &mut bomb);
         let ratio = zeros.len() / bomb.len();
         assert!(ratio >= least_ratio, "{compression}: {ratio}");
+
         let inflate = || {
             compression
                 .inflate(&bomb, LIMIT, &mut Vec::new())
@@ -148,6 +151,7 @@ fn a_bomb_is_stopped_at_the_limit() {
             ),
             "{compression}"
         );
+
         // Twice the limit for a buffer that doubles, once more while it moves, and the codec's own tables.
         let peak = peak_of(inflate);
         assert!(
@@ -172,6 +176,7 @@ fn validation_holds_a_piece_of_a_batch() {
                     })
                     .unwrap();
             }
+
             let batch = RecordBatch::parse(builder.build()).unwrap();
             let rules = Rules {
                 depth: Depth::All,
@@ -203,6 +208,7 @@ fn a_claim_of_size_reserves_nothing() {
         (Compression::Zstd, &zstd),
         (Compression::Lz4, &lz4),
     ];
+
     for (compression, claim) in cases {
         let peak = peak_of(|| compression.inflate(claim, usize::MAX >> 1, &mut Vec::new()));
         assert!(

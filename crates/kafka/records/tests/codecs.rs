@@ -55,6 +55,7 @@ fn the_limit_is_exact() {
             "{name}: {error:?}"
         );
     }
+
     for compression in Compression::ALL {
         let mut compressed = Vec::new();
         Codec::new(compression).compress(&text(), &mut compressed);
@@ -112,6 +113,7 @@ fn refuses_an_lz4_frame_that_kafka_refuses() {
             .expect_err("a frame")
             .to_string()
     };
+
     for changes in [
         // Legacy magic, another version, a reserved bit, a size of 16 KiB, a dictionary, a wrong checksum.
         &[(0, 0x02), (1, 0x21), (2, 0x4c)][..],

@@ -108,6 +108,7 @@ fn an_emptied_batch_is_kafkas() {
         .partition_leader_epoch(LeaderEpoch(7))
         .producer(ProducerId(4711), ProducerEpoch(3), 5)
         .transactional();
+
     for _ in 0..4 {
         Owned {
             timestamp: T,
@@ -115,6 +116,7 @@ fn an_emptied_batch_is_kafkas() {
         }
         .append_to(&mut original);
     }
+
     let original = RecordBatch::parse(original.build()).unwrap();
     assert_eq!(original.emptied().to_bytes(), empty.bytes()[..]);
     let replaced = BatchBuilder::replacing(&original).build();
@@ -164,6 +166,7 @@ fn reads_control_records() {
             ControlRecord::Other(ControlType::LeaderChange),
         ),
     ];
+
     for (name, expected) in cases {
         let batch = golden(KAFKA_CLIENTS, name);
         assert!(batch.is_control());

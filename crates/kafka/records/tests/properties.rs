@@ -69,6 +69,7 @@ fn check_reader(batch: &RecordBatch) {
             .map(|record| record.map(|r| (r.offset, r.offset_delta, r.timestamp, r.key.is_some())));
         records.collect::<Result<Vec<_>, Error>>()
     });
+
     match (read, held) {
         (Ok(read), Ok(held)) => assert_eq!(read, held),
         // A reader takes offsets as they are.

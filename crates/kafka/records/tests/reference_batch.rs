@@ -23,6 +23,7 @@ impl Owned {
                 value: value.as_deref(),
             })
             .collect();
+
         let record = NewRecord {
             timestamp: self.timestamp,
             key: self.key.as_deref(),
@@ -80,6 +81,7 @@ pub(crate) fn data(compression: Compression) -> Vec<Owned> {
             headers: vec![header("ünï", Some(&[0x00, 0xff]))],
         },
     ];
+
     if compression != Compression::None {
         let value = (0..70_000)
             .map(|i| b"mainstem "[i % 9] + (i / 20_000) as u8)

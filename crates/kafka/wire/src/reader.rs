@@ -223,6 +223,7 @@ impl Reader {
                 limit: MAX_TAGGED_FIELDS,
             });
         }
+
         for _ in 0..count {
             let tag = self.read_varint()?;
             let length = self.read_varint()? as usize;
@@ -275,6 +276,7 @@ impl Reader {
                 return Ok(value);
             }
         }
+
         match self.remaining() {
             remaining if remaining < N => Err(DecodeError::UnexpectedEnd {
                 needed: remaining + 1,

@@ -60,12 +60,14 @@ impl SegmentWriter {
             let prefix = i32::try_from(length).map_err(|_| EncodeError::TooManyBytes(length))?;
             self.buffer[..LENGTH_PREFIX].copy_from_slice(&prefix.to_be_bytes());
         }
+
         if self.buffer.len() >= TRIMMED_FROM && self.buffer.capacity() > self.buffer.len() / 4 * 5 {
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
         let buffer = self.buffer.freeze();
         let mut segments = Vec::with_capacity(2 * self.shared.len() + 1);
         let mut done = 0;
+
         for (position, shared) in self.shared {
             if done < position {
                 segments.push(buffer.slice(done..position));
@@ -73,6 +75,7 @@ impl SegmentWriter {
             }
             segments.push(shared);
         }
+
         if done < buffer.len() {
             segments.push(buffer.slice(done..));
         }

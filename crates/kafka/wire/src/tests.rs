@@ -76,6 +76,7 @@ fn varints_end_within_their_width() {
         }),
     );
     reads(&[0x80, 0x00], Reader::read_varint, Ok(0));
+
     let longest = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
     reads(&longest, Reader::read_zigzag_varlong, Ok(i64::MIN));
     reads(&[0xff; 10], Reader::read_zigzag_varlong, Err(VarintTooLong));
@@ -84,6 +85,7 @@ fn varints_end_within_their_width() {
         Reader::read_zigzag_varint,
         Ok(i32::MIN),
     );
+
     for (value, bytes) in [
         (0, vec![0]),
         (-1, vec![1]),
@@ -122,6 +124,7 @@ fn strings_in_both_forms() {
         |r| r.read_string(true),
         Err(StringTooLong(MAX_STRING_BYTES + 1)),
     );
+
     let long = "x".repeat(MAX_STRING_BYTES + 1);
     assert_eq!(
         Vec::new().put_string(&long, true),
@@ -147,10 +150,12 @@ fn what_is_no_utf_8_is_replaced_as_in_java() {
         (b"\x9f\xed\xed\xa0", "\u{fffd}\u{fffd}\u{fffd}"),
         (b"\xc3\xa9", "\u{e9}"),
     ];
+
     for (bytes, text) in cases {
         let sent = [&[bytes.len() as u8 + 1], bytes].concat();
         reads(&sent, |r| r.read_string(true), Ok(text.into()));
     }
+
     let long = [
         &(MAX_STRING_BYTES as i16).to_be_bytes()[..],
         &[0xff; MAX_STRING_BYTES],
@@ -177,6 +182,7 @@ fn arrays_are_refused_before_memory_is_reserved() {
             remaining: 1,
         }),
     );
+
     let count = i32::MAX as usize;
     reads(
         &[0x7f, 0xff, 0xff, 0xff],
@@ -199,6 +205,7 @@ fn arrays_are_refused_before_memory_is_reserved() {
         |r| r.read_array(true, Reader::read_i8),
         Err(VarintTooLong),
     );
+
     // Elements that would take no bytes at all end with the data too.
     reads(
         &[0, 0, 0, 9, 0],
@@ -238,6 +245,7 @@ fn tagged_fields_unknown_are_skipped_and_known_are_read_whole() {
             remaining: 1
         })
     );
+
     let count = MAX_TAGGED_FIELDS + 1;
     assert_eq!(
         tags(&[0x91, 0x4e]),
@@ -259,11 +267,13 @@ fn segments_share_what_is_large_and_gather_what_is_small() {
     ]
     .into_iter()
     .collect();
+
     let mut writer = SegmentWriter::framed();
     writer.put_i16(1);
     writer.put_record_field(&records, false).unwrap();
     writer.put_i16(2);
     assert_eq!(writer.len(), 4 + 2 + 4 + 100 + 8192 + 2);
+
     let segments = writer.into_segments().unwrap();
     assert_eq!(
         segments.iter().map(Bytes::len).collect::<Vec<_>>(),
@@ -452,10 +462,12 @@ fn room_for_records_counts_and_is_an_empty_segment() {
         (records.len(), records.room(), records.chunks().count()),
         (5000, 5000, 0)
     );
+
     let mut writer = SegmentWriter::framed();
     writer.put_i8(1);
     writer.put_record_field(&records, false).unwrap();
     writer.put_i8(2);
+
     let segments = writer.into_segments().unwrap();
     let head = [
         &(1 + 4 + 5000 + 1_i32).to_be_bytes()[..],
@@ -464,6 +476,7 @@ fn room_for_records_counts_and_is_an_empty_segment() {
     ]
     .concat();
     assert_eq!(segments, [head.as_slice(), &[], &[2]]);
+
     let mut bytes = Vec::new();
     let mut counter = LengthCounter::default();
     bytes.put_records(&records);

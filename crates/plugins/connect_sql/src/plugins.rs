@@ -128,6 +128,7 @@ fn of_debezium(
             } else {
                 &mut rules.topic
             } = clause;
+
             let topics = config
                 .non_empty_string("topic.regex")
                 .map(TopicPattern::new)
@@ -207,6 +208,7 @@ impl Programs {
             .as_ref()
             .map(|it| Computation::typed(it, &SqlType::String, rules, record))
             .transpose()?;
+
         let value = if self.is_tombstone {
             None
         } else {
@@ -252,6 +254,7 @@ impl Sql {
             }
             rules.dropped.push(name.trim_matches('`').to_owned());
         }
+
         let select = config
             .non_empty_string("select")
             .or((!rules.dropped.is_empty()).then_some("*"));
@@ -261,6 +264,7 @@ impl Sql {
             rules.clause(config, "where")?,
             rules.clause(config, "topic")?,
         );
+
         if rules.select.is_empty()
             && rules.key.is_empty()
             && rules.condition.is_none()
@@ -270,6 +274,7 @@ impl Sql {
                 "the transformation Sql needs `select`, `drop`, `where`, `key` or `topic`",
             ));
         }
+
         let has = |wanted: &dyn Fn(&Target) -> bool| {
             rules.select.iter().any(|(_, target)| wanted(target))
         };
@@ -280,6 +285,7 @@ impl Sql {
                 "`drop` removes only fields of a `*`; leave the others out of `select`",
             ));
         }
+
         if (rules.topic.is_some() || !rules.key.is_empty())
             && !config.settings().contains_key("tombstones")
         {
@@ -300,6 +306,7 @@ impl Sql {
                 Computation::typed(clause, &kind, &rules, &example)?;
             }
         }
+
         for (clause, _) in rules
             .key
             .iter()
@@ -308,6 +315,7 @@ impl Sql {
         {
             Computation::new(clause, &rules, &example)?;
         }
+
         let tombstones = match tombstones {
             "drop" => Tombstones::Drop,
             "evaluate" => Tombstones::Evaluate,
@@ -335,6 +343,7 @@ impl Sql {
             self.cache.insert(0, Programs::new(&self.rules, record)?);
             self.cache.truncate(MAX_CACHED_SCHEMAS);
         }
+
         self.scratch.now_ms = UNIX_EPOCH
             .elapsed()
             .map_or(0, |since| since.as_millis() as i64);
@@ -369,6 +378,7 @@ impl Transformation for Sql {
         {
             return Ok(Some(record));
         }
+
         if !self.accepts(&record)? {
             return Ok(None);
         }
@@ -377,6 +387,7 @@ impl Transformation for Sql {
         if programs.projections.is_none() {
             programs.complete(&self.rules, &record)?;
         }
+
         let topic = match programs
             .topic
             .as_ref()
@@ -391,6 +402,7 @@ impl Transformation for Sql {
             }
             _ => Arc::clone(&record.topic),
         };
+
         let [key, value] = programs
             .projections
             .as_ref()

@@ -67,6 +67,7 @@ impl Path {
                 })),
             );
         }
+
         self.steps.push((name.to_owned(), index));
         Some(self)
     }
@@ -142,6 +143,7 @@ impl Computation {
                 .map(schemas::sql_type);
             let kind = kind.or_else(|| Some(rules.declared(name)?.kind.clone()));
             let kind = kind.or_else(|| pseudocolumn(name).map(|_| SqlType::String));
+
             if let Some(kind) = kind.filter(|_| columns.iter().all(|known| known.name != name)) {
                 // A value of another kind is a sign of the wrong converter, and no record with absent fields.
                 if path.is_none()
@@ -155,6 +157,7 @@ impl Computation {
                         "`{setting}` reads the field {name}, but the value is no struct"
                     )));
                 }
+
                 columns.push(Field {
                     name: name.to_owned(),
                     kind,
@@ -162,6 +165,7 @@ impl Computation {
                 paths.push(path);
             }
         }
+
         let program =
             compile(expression, &Scope::new(&columns, &rules.functions)).map_err(|error| {
                 let is_unknown = error.message.starts_with("Unknown column");
@@ -211,6 +215,7 @@ impl Computation {
                 ))
             })?);
         }
+
         self.program.run(&row, scratch).map_err(|cause| {
             let error = Error::new(format!("`{setting}` has failed"));
             if cause.is_fatal() {
@@ -309,6 +314,7 @@ impl Projection {
                 Target::Star => (None, output),
             });
         }
+
         let Some(original) = &record.value.schema else {
             return Ok(Self::Object(outputs));
         };
@@ -329,10 +335,12 @@ impl Projection {
                 (None, Output::Computed(_)) => return Err(no_fields()),
             }
         }
+
         let mut builder = Schema::structure();
         for (name, output) in &fields.entries {
             builder = builder.field(name.as_str().unwrap_or_default(), output.schema()?);
         }
+
         let is_value =
             items.iter().all(|(clause, _)| clause.setting != "key") && original.fields().is_some();
         let schema = if is_value {
@@ -430,6 +438,7 @@ impl<'a, T> FieldList<'a, T> {
             if hidden.clone().any(|it| it == name.as_str()) {
                 continue;
             }
+
             hidden
                 .clone()
                 .try_for_each(|it| check_spelling(&name, it))?;

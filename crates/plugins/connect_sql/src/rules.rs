@@ -79,6 +79,7 @@ fn without_qualifiers(expression: &Expression) -> Expression {
         else {
             return None;
         };
+
         let column = |name: &str| Expression::Column {
             source: None,
             name: name.to_owned(),
@@ -107,6 +108,7 @@ impl Rules {
         columns
             .iter()
             .try_for_each(|column| schemas::schema(&column.kind).map(drop))?;
+
         let functions = functions(config.non_empty_string("functions").unwrap_or_default())?;
         Ok(Self {
             functions,
@@ -254,6 +256,7 @@ fn functions(text: &str) -> Result<Functions> {
                     "`functions`: write AS '{module}@HASH', so that all tasks run one version; `mainstem module list` shows the hash"
                 )));
             }
+
             wasm::resolve(definition, None).map_err(|error| {
                 let failure = Error::new(format!("`functions`: {error}"));
                 if matches!(error, wasm::Error::Invalid(_)) {
@@ -263,6 +266,7 @@ fn functions(text: &str) -> Result<Functions> {
                 }
             })?;
         }
+
         functions = functions
             .changed_by(&statement)
             .map_err(invalid("functions"))?

@@ -75,6 +75,7 @@ fn without_a_schema_the_declared_types_are_checked() {
         ("select", "*, STRUCT(ofN := half(n)) AS s"),
         ("drop", "n"),
     ];
+
     let run = |n: Value| {
         apply(
             "Sql",
@@ -85,6 +86,7 @@ fn without_a_schema_the_declared_types_are_checked() {
             ),
         )
     };
+
     let expected = Value::map([
         ("o", true.into()),
         ("s", Value::map([("ofN", Value::Int32(4))])),
@@ -93,6 +95,7 @@ fn without_a_schema_the_declared_types_are_checked() {
         run(Value::Int64(8)).unwrap().unwrap().value,
         Data::schemaless(expected)
     );
+
     for wrong in [
         Value::Int64(1 << 40),
         Value::Float64(1.5),
@@ -126,6 +129,7 @@ fn an_error_is_never_null_unless_it_is_tried() {
             .trace();
         assert!(error.contains(expected), "{text}: {error}");
     }
+
     assert_eq!(
         apply("Sql", &[("where", "TRY(n / 0) IS NULL")], order()).unwrap(),
         Some(order())
@@ -160,6 +164,7 @@ fn tombstones_follow_their_setting() {
             })
         );
     }
+
     let predicate = crate::predicates()[0]
         .create(&settings(&[("where", "n = 2")]))
         .unwrap();
@@ -192,6 +197,7 @@ fn debeziums_classes_take_sql_and_no_scripts() {
             .trace()
             .contains("value.op = 'u'")
     );
+
     for (expression, topic) in [
         ("IF(n = 2, 'two', NULL)", "two"),
         ("IF(n = 3, 'three', NULL)", "orders"),

@@ -130,6 +130,7 @@ impl<'a> Reader<'a> {
         if members.len() == 1 || is_null(&members[index]) {
             return Ok(value);
         }
+
         let before = members[..index]
             .iter()
             .filter(|node| !is_null(node))
@@ -139,6 +140,7 @@ impl<'a> Reader<'a> {
         if !self.builds {
             return Ok(Value::Null);
         }
+
         let mut row = vec![Value::Null; fields];
         row[before] = value;
         Ok(Value::Struct(row.into()))

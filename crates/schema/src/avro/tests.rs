@@ -75,6 +75,7 @@ fn values_are_written_as_the_specification_says() {
         Decimal::new(-1, 2).into(),
         &[2, 0xff],
     );
+
     let fixed =
         r#"{"type":"fixed","name":"f","size":3,"logicalType":"decimal","precision":4,"scale":2}"#;
     check(fixed, Decimal::new(-2, 2).into(), &[0xff, 0xff, 0xfe]);
@@ -96,6 +97,7 @@ fn unions_are_optional_values_or_structs() {
     check(r#"["null","int"]"#, 1.into(), &[2, 2]);
     check(r#"["int","null"]"#, 1.into(), &[0, 2]);
     check(r#"["int"]"#, 1.into(), &[0, 2]);
+
     let record = r#"{"type":"record","name":"a.B","fields":[{"name":"x","type":"int"}]}"#;
     let union = format!(r#"["null","int","string",{record}]"#);
     let row = |values: [Value; 3]| Value::Struct(values.into());
@@ -110,6 +112,7 @@ fn unions_are_optional_values_or_structs() {
         row([Value::Null, Value::Null, Value::Struct([1.into()].into())]),
         &[6, 2],
     );
+
     let names: Vec<String> = avro(&union)
         .schema()
         .fields()
@@ -142,6 +145,7 @@ fn schemas_are_those_of_avro_data() {
         schema.parameter("io.confluent.connect.avro.field.doc.a"),
         Some("about a")
     );
+
     let field = |name: &str| Arc::clone(&schema.field(name).unwrap().schema);
     assert_eq!(field("a").default(), Some(&7.into()));
     assert_eq!(
@@ -177,6 +181,7 @@ fn schemas_of_connect_survive() {
         &Schema::date(),
         r#"{"type":"int","connect.version":1,"connect.name":"org.apache.kafka.connect.data.Date","logicalType":"date"}"#,
     );
+
     let decimal = Schema::decimal(2).with_parameter("connect.decimal.precision", "4");
     assert_eq!(decimal.logical(), Some(Logical::Decimal { scale: 2 }));
     round(
@@ -185,6 +190,7 @@ fn schemas_of_connect_survive() {
             "connect.parameters":{"scale":"2","connect.decimal.precision":"4"},
             "connect.name":"org.apache.kafka.connect.data.Decimal"}"#,
     );
+
     let inner = Schema::structure()
         .field("x", Schema::int32())
         .build()
@@ -204,6 +210,7 @@ fn schemas_of_connect_survive() {
             {"name":"c","type":{"type":"array","connect.name":"n.M","items":{"type":"record","name":"M",
              "connect.internal.type":"MapEntry","fields":[{"name":"key","type":"int"},{"name":"value","type":"I"}]}}}]}"#,
     );
+
     let anonymous = Schema::structure()
         .field("a", Schema::int32())
         .build()
@@ -212,6 +219,7 @@ fn schemas_of_connect_survive() {
         &anonymous,
         r#"{"type":"record","name":"ConnectDefault","namespace":"io.confluent.connect.avro","fields":[{"name":"a","type":"int"}]}"#,
     );
+
     let wrong = Schema::structure()
         .field("1a", Schema::int32())
         .build()
@@ -297,6 +305,7 @@ fn damaged_values_are_errors() {
             "{schema} {bytes:?}"
         );
     }
+
     let schema = avro(r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}"#);
     let error = schema
         .write(&Value::Struct([Value::Null].into()), &mut Vec::new())

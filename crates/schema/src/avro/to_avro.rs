@@ -89,6 +89,7 @@ impl Generator {
         {
             return Ok(reference);
         }
+
         let mut type_ = Map::new();
         let namespace = name.as_ref().map_or(Ok(namespace), |name| {
             self.define(name, schema, namespace, &mut type_)
@@ -144,6 +145,7 @@ impl Generator {
         if type_.is_empty() {
             return Ok(kind.into());
         }
+
         type_.shift_insert(0, "type".to_owned(), kind.into());
         Ok(type_.into())
     }
@@ -159,6 +161,7 @@ impl Generator {
         if let Some(name) = name {
             return Some(self.scrubbed(name));
         }
+
         let required = schema.clone().with_optional(false);
         let known = self
             .anonymous
@@ -259,6 +262,7 @@ impl Generator {
         if let Some(doc) = doc {
             field["doc"] = doc.into();
         }
+
         if let Some(value) = schema.default() {
             if !(self.mapping.confluent_text && self.has_entries(schema, value)) {
                 field["default"] = self.default(schema, value, Floats::Widened);
@@ -266,6 +270,7 @@ impl Generator {
         } else if schema.is_optional() {
             field["default"] = Json::Null;
         }
+
         if is_repeated
             && self.mapping.confluent_text
             && self.style.connect_meta_data
@@ -309,6 +314,7 @@ impl Generator {
                     .collect::<String>(),
             )
         };
+
         match (schema.kind(), value) {
             (_, Value::Null) => Json::Null,
             (_, Value::Boolean(value)) => (*value).into(),
@@ -377,6 +383,7 @@ impl Generator {
                 .and_then(|text| text.parse().ok());
             add("precision", precision.unwrap_or(DEFAULT_PRECISION).into());
         }
+
         if self.style.connect_meta_data {
             if let Some(doc) = schema.doc() {
                 add("connect.doc", doc.into());
@@ -387,6 +394,7 @@ impl Generator {
             if let Some(parameters) = parameters(schema) {
                 add("connect.parameters", parameters);
             }
+
             if let Some(value) = schema
                 .default()
                 .filter(|_| schema.parameter(FIELD_DEFAULT).is_none())
@@ -396,6 +404,7 @@ impl Generator {
                     self.default(schema, value, Floats::Shortest),
                 );
             }
+
             if let Some(name) = schema.name() {
                 add("connect.name", name.into());
             }
@@ -405,6 +414,7 @@ impl Generator {
                 _ => {}
             }
         }
+
         let name = match logical {
             None => None,
             Some(Logical::Decimal { .. }) => Some("decimal"),
@@ -412,6 +422,7 @@ impl Generator {
             Some(Logical::Time) => Some("time-millis"),
             Some(Logical::Timestamp) => Some("timestamp-millis"),
         };
+
         if let Some(name) = name {
             add("logicalType", name.into());
         }

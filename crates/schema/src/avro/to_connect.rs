@@ -70,6 +70,7 @@ impl Converter<'_> {
         if type_.name.is_some() {
             self.named.insert(id, None);
         }
+
         let made = match &type_.kind {
             tree::Kind::Record { fields, .. } => self.record(type_, fields),
             tree::Kind::Array(items) => self
@@ -80,6 +81,7 @@ impl Converter<'_> {
                 .and_then(|values| map(&values)),
             _ => leaf(type_, self.style),
         };
+
         let made = annotated(
             made?,
             &type_.properties,
@@ -155,6 +157,7 @@ impl Converter<'_> {
                 ..node(shape, Schema::string(), &[value])?
             })
         };
+
         match nodes {
             [only] => return like(only, Shape::Union(nodes.into())),
             [first, second] if is_null(first) != is_null(second) => {
@@ -173,6 +176,7 @@ impl Converter<'_> {
             }
             _ => {}
         }
+
         let mut structure = Schema::structure();
         for (member, node) in members.iter().zip(nodes).filter(|(_, node)| !is_null(node)) {
             let member = &self.tree[*member];
@@ -183,6 +187,7 @@ impl Converter<'_> {
             };
             structure = structure.field(name, Arc::clone(&node.schema));
         }
+
         let optional = nodes.iter().any(is_null);
         let structure = structure.build().map_err(|error| {
             Error::schema(format!(
@@ -233,6 +238,7 @@ fn node(shape: Shape, schema: Schema, parts: &[&Node]) -> Result<Node> {
             "it has more than {MAX_NODES} nodes or {MAX_DEPTH} levels after expanding its named types"
         )));
     }
+
     Ok(Node {
         shape: shape.into(),
         schema: schema.into(),
@@ -252,6 +258,7 @@ fn record(
     for (field, node) in fields.iter().zip(nodes) {
         structure = structure.field(&*field.name, Arc::clone(&node.schema));
     }
+
     let mut schema = structure.build()?;
     let own = doc(type_).map(|doc| (RECORD_DOC.into(), doc.into()));
     let of_field = |field: &tree::Field| {
@@ -267,6 +274,7 @@ fn record(
     if style.connect_meta_data && !docs.is_empty() {
         schema = schema.with_new_parameters(docs);
     }
+
     node(
         Shape::Record(nodes.into()),
         schema,
@@ -361,6 +369,7 @@ fn int(properties: &Members) -> Result<Schema> {
             Schema::int32()
         });
     }
+
     match properties.text("connect.type") {
         None => Ok(Schema::int32()),
         Some("int8") => Ok(Schema::int8()),
@@ -379,6 +388,7 @@ fn bytes(properties: &Members) -> Result<Schema> {
     let scale = i32::try_from(number("scale").unwrap_or_default())
         .map_err(|_| Error::schema("the scale of a decimal is too large"))?;
     let schema = Schema::decimal(scale);
+
     match properties.get("precision") {
         None => Ok(schema),
         Some(precision) => match precision.as_number::<i64>() {
@@ -441,12 +451,14 @@ fn annotated(
     if let (Some(doc), true) = (properties.text("connect.doc"), style.connect_meta_data) {
         schema = schema.with_doc(doc);
     }
+
     if let Some(version) = properties.get("connect.version") {
         let number = version.as_number::<i32>();
         let number =
             number.ok_or_else(|| Error::schema(format!("`connect.version` is {version}")))?;
         schema = schema.with_version((number >= 0).then_some(number));
     }
+
     let parameters = properties
         .get("connect.parameters")
         .and_then(Json::as_object);
@@ -460,6 +472,7 @@ fn annotated(
             value.ok_or_else(|| Error::schema(format!("the parameter {name} is not a string")))?;
         schema = schema.with_parameter(name, value);
     }
+
     for (name, value) in properties
         .iter()
         .filter(|(name, _)| name.starts_with("avro"))
@@ -469,6 +482,7 @@ fn annotated(
             .map_or_else(|| value.to_compact_text(), str::to_owned);
         schema = schema.with_parameter(name, value);
     }
+
     let is_decimal = matches!(schema.logical(), Some(Logical::Decimal { .. }));
     let name = match properties.get("connect.name") {
         Some(name) => Some(
@@ -477,6 +491,7 @@ fn annotated(
         ),
         None => full.filter(|_| !is_decimal),
     };
+
     let anonymous = format!("{NAMESPACE}.{DEFAULT_NAME}");
     if let Some(name) = name.filter(|name| !name.starts_with(&anonymous)) {
         if schema.name().is_some_and(|known| known != name) {
@@ -487,6 +502,7 @@ fn annotated(
         }
         schema = schema.with_name(name);
     }
+
     node.is_entry = full == Some(&format!("{NAMESPACE}.{MAP_ENTRY}"))
         || properties.text("connect.internal.type") == Some(MAP_ENTRY);
     node.schema = schema.into();

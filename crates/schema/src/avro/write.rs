@@ -136,6 +136,7 @@ fn union(members: &[Node], value: &Value, defaults: Defaults, bytes: &mut Vec<u8
         long(bytes, 0);
         return write(only, value, defaults, bytes);
     }
+
     let is_null = |node: &Node| matches!(*node.shape, Shape::Null);
     let row = value.as_struct().unwrap_or_default();
     let mut others = members
@@ -147,6 +148,7 @@ fn union(members: &[Node], value: &Value, defaults: Defaults, bytes: &mut Vec<u8
         count(bytes, index);
         return write(node, value, defaults, bytes);
     }
+
     let null = members.iter().position(is_null);
     count(
         bytes,

@@ -65,6 +65,7 @@ mod tests {
         registry
             .register(subject, &Definition::new(format, registered))
             .unwrap();
+
         let mapping = Mapping {
             adopts_latest: true,
             ..Mapping::default()
@@ -93,6 +94,7 @@ mod tests {
                 "{fields}"
             );
         }
+
         assert_eq!(written(Format::Avro, false, &avro(id)), [2, 2, 2]);
         let json = r#"{"type":"object","properties":{"id":{"type":"integer"}}}"#;
         assert_eq!(written(Format::Json, true, json), b"\x01{\"id\":1}");

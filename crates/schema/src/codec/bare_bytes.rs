@@ -88,10 +88,12 @@ fn examine(schema: &Schema, payload: &[u8], size: usize) -> Length {
     }
     let whole = Decimal::from_signed_bytes(payload, 0);
     let rest = Decimal::from_signed_bytes(&payload[size..], 0);
+
     // That release wrote at least one byte, and never more than the number needs.
     if rest.to_signed_bytes() != payload[size..] {
         return Length::Absent;
     }
+
     match schema
         .parameter(avro::PRECISION)
         .and_then(|digits| digits.parse::<usize>().ok())
@@ -187,6 +189,7 @@ mod tests {
         };
         let earlier =
             Codec::new(registry, Format::Avro, true, Options::default()).with_mapping(mapping);
+
         for (size, length) in [(0, &[0][..]), (3, &[6]), (64, &[0x80, 1])] {
             let value = Value::from(vec![7_u8; size]);
             let written = earlier.encode("t", &schema, &value).unwrap();

@@ -118,6 +118,7 @@ fn no_json_value_is_replaced_or_dropped() {
         ),
         "Struct{} Some(1)"
     );
+
     let member = r#"{"properties":{"data":{"properties":{"a":{"type":"integer"}}}}}"#;
     let union = format!(
         r#"{{"oneOf":[{member},{}]}}"#,

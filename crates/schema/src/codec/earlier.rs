@@ -38,6 +38,7 @@ impl Codec {
             )
             .ok()
         });
+
         let earlier = own
             .as_ref()
             .and_then(|own| self.earlier_definition(own, schema));
@@ -54,10 +55,12 @@ impl Codec {
                 return Ok(id);
             }
         }
+
         let refusal = match ask(generated) {
             Err(refusal) if is_unwelcome(&refusal) => refusal,
             answer => return answer,
         };
+
         // A new version can be compatible only in the form of those before it.
         for other in own.iter().filter(|own| *own != generated).chain(&earlier) {
             if let Some(id) = unless_refused(ask(other))? {
@@ -81,10 +84,12 @@ impl Codec {
                 return Ok(Some(id));
             }
         }
+
         let wanted: Vec<_> = texts.iter().copied().filter_map(fingerprint).collect();
         if wanted.is_empty() {
             return Ok(None);
         }
+
         let numbers = unless_refused(self.registry.versions(subject))?.unwrap_or_default();
         for number in numbers.into_iter().rev().take(MAX_COMPARED_VERSIONS) {
             if let Some(version) = unless_refused(self.registry.version(subject, number))?

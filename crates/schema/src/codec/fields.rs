@@ -104,6 +104,7 @@ impl Codec {
             }
             _ => None,
         };
+
         match written {
             Some(written) => written.map(|()| bytes),
             None => self.encode(topic, schema, &Value::Struct(fields.into())),

@@ -61,6 +61,7 @@ impl Codec {
                 }
             }
         }
+
         let schema = Schema::clone(form.schema())
             .with_version(form.schema().version().or(version))
             .into();
@@ -92,10 +93,12 @@ impl Codec {
             }
             latest => latest?,
         };
+
         if latest.definition == definition(&*self.registry, id)? {
             return Ok(Some((Arc::clone(written), latest.version)));
         }
         self.registry.check_reads_other_versions(latest.id)?;
+
         let message = written
             .name()
             .filter(|_| matches!(**written, Form::Protobuf(_)))

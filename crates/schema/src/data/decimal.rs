@@ -113,11 +113,13 @@ impl Decimal {
                 return Some(Self::new(value, scale));
             }
         }
+
         let value = self.unscaled();
         let factor = BigInt::from(10).pow(power);
         if shift >= 0 {
             return Some(Self::from_bigint(value.as_ref() * factor, scale));
         }
+
         let quotient = value.as_ref() / &factor;
         (&quotient * factor == *value).then(|| Self::from_bigint(quotient, scale))
     }
@@ -130,11 +132,13 @@ impl Decimal {
         {
             return left.cmp(right);
         }
+
         let left = self.signum();
         let right = other.signum();
         if left != right || left == 0 {
             return left.cmp(&right);
         }
+
         // The position of the first digit decides, unless it is the same. So no number grows without need.
         let magnitude = |number: &Self| number.digits().len() as i64 - i64::from(number.scale);
         let by_magnitude = magnitude(self).cmp(&magnitude(other));
@@ -145,6 +149,7 @@ impl Decimal {
                 by_magnitude
             };
         }
+
         let left_digits = self.digits();
         let right_digits = other.digits();
         let by_digits = left_digits
@@ -171,6 +176,7 @@ impl Decimal {
         if power > MAX_ZEROS {
             return 0; // Above: the lowest bits are zero. Below: less than one, unless it has as many digits.
         }
+
         let factor = BigInt::from(10).pow(power);
         let whole = if self.scale < 0 {
             &*self.unscaled() * factor
@@ -205,6 +211,7 @@ impl Decimal {
             };
             return format!("{sign}{digits}{}", "0".repeat(zeros));
         };
+
         if scale == 0 {
             return format!("{sign}{digits}");
         }
@@ -254,10 +261,12 @@ fn parse(text: &str) -> Option<Decimal> {
     if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
         return None;
     }
+
     let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent)?;
     if let Ok(value) = digits.parse::<i128>() {
         return Some(Decimal::new(if negative { -value } else { value }, scale));
     }
+
     let value: BigInt = digits.parse().ok()?;
     Some(Decimal::from_bigint(
         if negative { -value } else { value },

@@ -86,6 +86,7 @@ fn parse_steps(path: &str) -> Result<Vec<Text>, Error> {
         steps.push(step.into());
         at += length + 1; // the dot
     }
+
     if path.is_empty() || path.ends_with('.') {
         steps.push(Text::default());
     }

@@ -441,6 +441,7 @@ impl Fields {
                 schema,
             })
             .collect();
+
         let mut by_name: Vec<u32> = (0..).take(list.len()).collect();
         let name = |index: u32| &list[index as usize].name;
         by_name.cold_sort_by(|&left, &right| name(left).cmp(name(right)));
@@ -450,6 +451,7 @@ impl Fields {
         {
             return Err(Error::DuplicateField(name(pair[0]).to_string()));
         }
+
         if list.len() <= Self::MAX_LINEAR_SEARCH {
             by_name.clear();
         }

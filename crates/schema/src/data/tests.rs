@@ -79,10 +79,12 @@ fn values_must_fit_their_schema() {
         .build()
         .expect("different names")
         .into();
+
     let build = |values: Vec<(&str, Value)>| Data::structure(Arc::clone(&schema), values);
     let good =
         build(vec![("id", 1_i64.into())]).expect("the others have a default or are optional");
     assert_eq!(good.to_string(), "Struct{id=1,kind=new}");
+
     let problem = |values| build(values).unwrap_err().to_string();
     assert_eq!(
         problem(vec![]),
@@ -162,6 +164,7 @@ fn decimals_read_and_write_as_in_java() {
         );
         assert_eq!(number.to_plain_string(), plain);
     }
+
     for text in [
         "",
         "-",
@@ -196,6 +199,7 @@ fn decimals_compare_by_number_and_equal_by_digits() {
         "1e30",
         "1e2000000000",
     ];
+
     for (left, a) in ordered.iter().enumerate() {
         for (right, b) in ordered.iter().enumerate() {
             assert_eq!(
@@ -205,6 +209,7 @@ fn decimals_compare_by_number_and_equal_by_digits() {
             );
         }
     }
+
     assert_eq!(number("1.10").compare(&number("1.1")), Ordering::Equal);
     assert_eq!(number("1.10").with_scale(1), Some(number("1.1")));
     assert_eq!(number("1.15").with_scale(1), None);
@@ -213,6 +218,7 @@ fn decimals_compare_by_number_and_equal_by_digits() {
         Some(number("1.000000000000000000000000000000"))
     );
     assert_eq!(number("1").with_scale(i32::MAX), None);
+
     for (text, whole) in [
         ("-1.99", -1),
         ("1e3", 1000),
@@ -304,6 +310,7 @@ fn floats_are_written_as_in_java() {
     ] {
         assert_eq!(java_f64(value), text);
     }
+
     assert_eq!(java_f32(0.1), "0.1");
     assert_eq!(java_f32(1e10), "1.0E10");
 }

@@ -32,6 +32,7 @@ impl Schema {
                     | (Logical::Timestamp, Value::Timestamp(_))
             );
         }
+
         match (self.kind(), value) {
             (Kind::Int8, Value::Int8(_))
             | (Kind::Int16, Value::Int16(_))
@@ -60,6 +61,7 @@ impl Schema {
                 expected,
             });
         }
+
         if !self.matches(value) {
             let mut schema = String::new();
             if let Some(name) = self.name() {
@@ -72,6 +74,7 @@ impl Schema {
                 place: place.to_owned(),
             });
         }
+
         match (self.kind(), value) {
             (Kind::Array(items), Value::Array(values)) => {
                 let place = format!("element of array {place}");

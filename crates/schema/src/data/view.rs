@@ -59,6 +59,7 @@ impl Data {
             .iter()
             .map(|field| field.schema.default().cloned().unwrap_or_default())
             .collect();
+
         for (name, value) in values {
             let name = name.as_ref();
             let field = fields
@@ -66,6 +67,7 @@ impl Data {
                 .ok_or_else(|| Error::UnknownField(name.to_owned()))?;
             row[field.index] = value;
         }
+
         for (field, value) in fields.iter().zip(&row) {
             field.schema.validate_field(&field.name, value)?;
         }

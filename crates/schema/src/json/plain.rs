@@ -57,6 +57,7 @@ pub(super) fn integer(bytes: &[u8]) -> Option<(i64, &[u8])> {
             length + 1,
         );
     }
+
     let is_valid = length == 1 || ((2..=18).contains(&length) && digits[0] != b'0');
     is_valid.then(|| {
         (

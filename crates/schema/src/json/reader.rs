@@ -291,11 +291,13 @@ impl<'a> Reader<'a> {
             self.position += 1;
             self.digits()?;
         }
+
         if let Some(b'e' | b'E') = self.current() {
             self.position += 1;
             self.position += usize::from(matches!(self.current(), Some(b'+' | b'-')));
             self.digits()?;
         }
+
         let Dialect {
             lenient_numbers,
             max_number_length,
@@ -307,6 +309,7 @@ impl<'a> Reader<'a> {
         {
             return Err(invalid("number", start, "is malformed"));
         }
+
         if self.position - start > max_number_length {
             return Err(invalid(
                 "number",
@@ -365,6 +368,7 @@ impl<'a> Reader<'a> {
                 _ => return Err(self.unexpected("the end of a string")),
             }
         }
+
         self.position += 1;
         String::from_utf8(string).map_err(|_| invalid("string", start, "is not UTF-8"))
     }
@@ -398,6 +402,7 @@ impl<'a> Reader<'a> {
                 self.position = ahead.position;
             }
         }
+
         let replacement = self
             .dialect
             .lone_surrogates

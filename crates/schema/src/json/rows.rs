@@ -74,6 +74,7 @@ impl ValueReader {
             }
             true
         }
+
         match self.shape {
             Shape::Int64 => put(reader.plain_integer(), slot, Value::Int64),
             Shape::Timestamp => put(reader.plain_integer(), slot, Value::Timestamp),
@@ -177,6 +178,7 @@ impl Column {
             }
             return Some(rest);
         }
+
         let (number, rest) = plain::integer(bytes)?;
         match (shape, i32::try_from(number)) {
             (Shape::Int64 | Shape::Timestamp, _) | (Shape::Int32, Ok(_)) if !self.is_wanted => {}
@@ -266,6 +268,7 @@ impl RowReader {
                 (position, next) = (bytes.len() - rest.len(), next + usize::from(is_column));
             }
         }
+
         let Ok(text) = std::str::from_utf8(bytes) else {
             return false;
         };
@@ -276,6 +279,7 @@ impl RowReader {
         if position > 0 {
             reader = reader.at(position);
         }
+
         self.read_members(text, &mut reader, row, (position > 0).then_some(next))
             .is_some()
     }
@@ -296,6 +300,7 @@ impl RowReader {
                 bytes
             }
         };
+
         let bytes = without_blank(bytes);
         let column = self.columns.get(next);
         let value =
@@ -353,11 +358,13 @@ impl RowReader {
                 };
                 index
             };
+
             let word = &mut seen[index / 64];
             let bit = 1 << (index % 64);
             if *word & bit != 0 || index < done {
                 return None;
             }
+
             (*word, next) = (*word | bit, index + 1);
             let column = &self.columns[index];
             let mut slot = row.get_mut(index).filter(|_| column.is_wanted);
@@ -446,6 +453,7 @@ impl RowWriter {
                 0
             }
         };
+
         let mut text = String::with_capacity(self.length + row.iter().map(length).sum::<usize>());
         text.push('{');
         for (index, (prefix, value)) in self.prefixes.iter().zip(row).enumerate() {
@@ -455,6 +463,7 @@ impl RowWriter {
                 scalar => Writer::new(&mut text, self.dialect).scalar(scalar),
             }
         }
+
         text.push('}');
         Some(text)
     }

@@ -107,6 +107,7 @@ impl<'a, O: Output> Writer<'a, O> {
             }
         };
         self.raw("\"");
+
         let mut rest = text;
         while let Some(index) = next_escape(rest) {
             self.raw(&rest[..index]);
@@ -114,6 +115,7 @@ impl<'a, O: Output> Writer<'a, O> {
             self.escape(characters.next().expect("a character begins here"));
             rest = characters.as_str();
         }
+
         self.raw(rest);
         self.raw("\"");
     }

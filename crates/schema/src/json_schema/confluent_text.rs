@@ -55,6 +55,7 @@ fn order(keywords: &Map<String, Json>) -> Vec<&'static str> {
         "connect.type",
         "connect.parameters",
     ];
+
     let (first, last): (&[_], &[_]) = match (
         keywords.get("type").and_then(Json::as_str),
         keywords.get("additionalProperties"),

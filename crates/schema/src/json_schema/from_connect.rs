@@ -124,6 +124,7 @@ impl Generator {
         if let Some(doc) = schema.doc() {
             made["description"] = doc.into();
         }
+
         let parameters = schema
             .parameters()
             .iter()
@@ -134,6 +135,7 @@ impl Generator {
         if !parameters.is_empty() {
             made["connect.parameters"] = parameters.into();
         }
+
         if let Some(default) = schema.default() {
             let mut text = Vec::new();
             let defaults = if self.mapping.confluent_text {
@@ -141,6 +143,7 @@ impl Generator {
             } else {
                 Defaults::Always
             };
+
             if (Encoder {
                 decimals: self.decimals,
                 defaults,

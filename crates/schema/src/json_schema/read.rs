@@ -33,6 +33,7 @@ impl Decoder<'_> {
         if schema.name() == Some(ONE_OF) && self.reader.clone().token()? != Token::Null {
             return self.union(schema.fields().map_or(&[][..], |fields| fields));
         }
+
         if schema.is_json() && self.reader.clone().token()? != Token::Null {
             let mut json = String::new();
             copy(
@@ -41,6 +42,7 @@ impl Decoder<'_> {
             )?;
             return Ok(json.into());
         }
+
         let position = self.reader.position();
         let token = self.reader.token()?;
         let value = match (schema.kind(), &token) {
@@ -131,6 +133,7 @@ impl Decoder<'_> {
         let fitting = members
             .iter()
             .filter(|member| !member.schema.is_json() && has_type(&member.schema, &token));
+
         // Text is bytes only if it can be nothing else.
         let mut member = fitting
             .min_by_key(|it| matches!((it.schema.kind(), &token), (Kind::Bytes, Token::String(_))));
@@ -148,6 +151,7 @@ impl Decoder<'_> {
                 .max_by_key(|it| common[it.index])
                 .filter(|it| common[it.index] > 0);
         }
+
         let member = member.or_else(|| members.iter().find(|member| member.schema.is_json()));
         let member =
             member.ok_or_else(|| Error::data("no member of a union has the type of the value"))?;
@@ -167,6 +171,7 @@ fn count_common_fields(
         reader.skip()?;
         return Ok(());
     }
+
     reader.token()?;
     let mut first = true;
     while let Some(name) = reader.key(&mut first)? {

@@ -69,6 +69,7 @@ fn schemas_and_values_survive() {
         Value::map([(1, true)]),
         r#"[{"key":1,"value":true}]"#,
     );
+
     let fields = Schema::structure()
         .field("b", Schema::string().optional())
         .field(
@@ -104,12 +105,14 @@ fn choices_are_structs() {
         {"type":"object","properties":{"a":{"type":"integer"},"b":{"type":"integer"}}}]}"#;
     let schema = parse(text).unwrap();
     assert!(schema.schema().is_optional());
+
     let row = |index: usize, value: Value| {
         let mut row = vec![Value::Null; 3];
         row[index] = value;
         Value::Struct(row.into())
     };
     let two = Value::Struct([Value::Int64(1), Value::Int64(2)].into());
+
     for (json, value) in [
         ("null", Value::Null),
         (r#""x""#, row(0, "x".into())),
@@ -140,6 +143,7 @@ fn schemas_that_people_write_are_understood() {
         "both":{"allOf":[{"$ref":"#/definitions/Work"},{"properties":{"since":{"type":"number"}}}]},
         "fixed":{"const":"x"}},
         "definitions":{"Work":{"type":"object","properties":{"firm":{"type":"string"}}}}}"##;
+
     let schema = JsonSchema::parse(text, [("address.json", used)])
         .unwrap()
         .schema()
@@ -165,6 +169,7 @@ fn schemas_that_people_write_are_understood() {
             )
         })
         .collect();
+
     let expected = [
         "id INT64 ",
         "name STRING? ",

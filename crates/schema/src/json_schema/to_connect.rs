@@ -43,6 +43,7 @@ impl<'a> Converter<'a> {
         if self.open.contains(&id) {
             return Ok(Schema::json());
         }
+
         // Each use of a schema gets a copy of its description and parameters.
         let annotations = self.tree.annotations(id).iter();
         self.count(1 + annotations.map(|(_, value)| value.weight()).sum::<usize>() / 16)?;
@@ -51,6 +52,7 @@ impl<'a> Converter<'a> {
                 "it has more than {MAX_DEPTH} levels"
             )));
         }
+
         self.open.push(id);
         let schema = self.any(id, optional);
         self.open.pop();
@@ -139,10 +141,12 @@ impl<'a> Converter<'a> {
                 _ => {}
             }
         }
+
         if objects.iter().any(|object| !object.properties.is_empty()) {
             let schema = self.structure(&objects)?;
             return self.finish(schema, id, optional);
         }
+
         let mut kinds = all.parts.iter().map(|part| &tree[tree.target(*part)].kind);
         let may_be_text = !kinds.any(|kind| matches!(kind, Kind::Number(_) | Kind::Boolean));
         let rank = |part: &&NodeId| match &tree[tree.target(**part)].kind {
@@ -170,6 +174,7 @@ impl<'a> Converter<'a> {
         else {
             return Ok(Schema::array(self.schema(items, false)?));
         };
+
         let part = |name: &str| {
             entry
                 .property(name)
@@ -207,6 +212,7 @@ impl<'a> Converter<'a> {
                 .enumerate()
                 .map(move |(position, (name, id))| (part, position, &**name, *id))
         });
+
         for (part, position, name, id) in properties {
             let index = tree
                 .annotations(id)
@@ -216,6 +222,7 @@ impl<'a> Converter<'a> {
                 fields.insert(name, ((part, index.unwrap_or(position), position), id));
             }
         }
+
         let mut fields: Vec<_> = fields.into_iter().collect();
         fields.cold_sort_by_key(|(_, (order, _))| *order);
         let mut structure = Schema::structure();
@@ -256,6 +263,7 @@ fn enumeration(symbols: &[Json]) -> Schema {
     let Some(mut names) = symbols.iter().map(name).collect::<Option<Vec<Text>>>() else {
         return Schema::json();
     };
+
     names.cold_sort();
     names.dedup();
     let parameters = names
@@ -275,6 +283,7 @@ fn annotated(mut schema: Schema, annotations: &Members, optional: bool) -> Resul
     {
         schema = schema.with_name(title);
     }
+
     if let Some(version) = annotations
         .get("connect.version")
         .and_then(Json::as_number::<i64>)
@@ -283,12 +292,14 @@ fn annotated(mut schema: Schema, annotations: &Members, optional: bool) -> Resul
             i32::try_from(version).map_err(|_| Error::schema("`connect.version` is too large"))?;
         schema = schema.with_version(version);
     }
+
     if let Some(description) = annotations.text("description") {
         schema = schema.with_doc(description);
     }
     let parameters = annotations
         .get("connect.parameters")
         .and_then(Json::as_object);
+
     for (name, value) in parameters.into_iter().flat_map(Members::iter) {
         schema = schema.with_parameter(
             name,
@@ -297,8 +308,10 @@ fn annotated(mut schema: Schema, annotations: &Members, optional: bool) -> Resul
                 .map_or_else(|| value.to_compact_text(), str::to_owned),
         );
     }
+
     let optional = optional || schema.is_optional();
     schema = schema.with_optional(optional);
+
     // A default of another type is ignored.
     if let Some(default) = annotations
         .get("default")

@@ -49,6 +49,7 @@ pub(super) fn copy(reader: &mut Reader<'_>, out: &mut Writer<'_, impl Output>) -
                 open.push((start == Token::Object, true));
             }
         }
+
         loop {
             let Some((is_object, first)) = open.last_mut() else {
                 return Ok(());
@@ -145,6 +146,7 @@ impl Encoder {
                 member.ok_or_else(|| Error::data("no member of a union has a value"))?;
             return self.value(json, &field.schema, value);
         }
+
         // A property that cannot be null is left out. So is one that is JSON, whose schema may not allow null.
         let is_present = |(field, value): &(&Field, &Value)| {
             let schema = &field.schema;

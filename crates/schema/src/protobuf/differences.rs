@@ -44,6 +44,7 @@ pub(super) fn changes(reader: &File, writer: &File) -> Vec<Change> {
         steps: 0,
     };
     comparison.files();
+
     if comparison.steps > MAX_STEPS {
         let Difference {
             kind,
@@ -57,6 +58,7 @@ pub(super) fn changes(reader: &File, writer: &File) -> Vec<Change> {
             problem: Some((description, advice)),
         }];
     }
+
     let mut seen = HashSet::new();
     comparison
         .changes
@@ -111,6 +113,7 @@ impl<'a> Comparison<'a> {
                 "keep the package, or use another subject",
             );
         }
+
         self.definitions(
             "#",
             [
@@ -118,6 +121,7 @@ impl<'a> Comparison<'a> {
                 (&writer.package, &writer.definitions),
             ],
         );
+
         let mut next = 0;
         while next < self.pairs.len() && self.steps <= MAX_STEPS {
             self.current = Some(next);
@@ -131,6 +135,7 @@ impl<'a> Comparison<'a> {
             );
             next += 1;
         }
+
         let mut incompatible: Vec<usize> = (0..next)
             .filter(|pair| self.pairs[*pair].is_incompatible)
             .collect();
@@ -178,6 +183,7 @@ impl<'a> Comparison<'a> {
                 });
             linked.collect::<Vec<_>>()
         };
+
         for (name, pair) in paired(messages(self.reader, reader), messages(self.writer, writer)) {
             let path = format!("{outer}/{name}");
             self.steps += 1;
@@ -200,12 +206,14 @@ impl<'a> Comparison<'a> {
                 _ => {}
             }
         }
+
         let enums = |it: &'a Definitions| {
             it.enums
                 .iter()
                 .map(|it| (it.name.as_str(), &**it))
                 .collect()
         };
+
         for (name, pair) in paired(enums(reader.1), enums(writer.1)) {
             let path = format!("{outer}/{name}");
             match pair {
@@ -223,6 +231,7 @@ impl<'a> Comparison<'a> {
                 .map(|value| (value.number, &value.name))
                 .collect()
         };
+
         for (number, pair) in paired(values(reader), values(writer)) {
             self.steps += 1;
             let kind = match pair {
@@ -240,6 +249,7 @@ impl<'a> Comparison<'a> {
         if self.steps > MAX_STEPS {
             return;
         }
+
         let deleted_oneofs = self.oneofs(path, reader, writer);
         let fields = |it: &'a Message| {
             it.fields
@@ -247,6 +257,7 @@ impl<'a> Comparison<'a> {
                 .map(|field| (field.number, field))
                 .collect()
         };
+
         for (number, pair) in paired(fields(reader), fields(writer)) {
             let place = |message: &'a Message, field: &'a Field| {
                 let oneof = oneof_name(message, field)
@@ -258,6 +269,7 @@ impl<'a> Comparison<'a> {
                     field,
                 }
             };
+
             match pair {
                 (Some(new), Some(old)) => self.fields(&place(reader, new), old),
                 (Some(new), None) => self.added(place(reader, new)),
@@ -267,6 +279,7 @@ impl<'a> Comparison<'a> {
                 (None, None) => {}
             }
         }
+
         self.definitions(
             path,
             [reader, writer].map(|it| (it.full_name(), &it.syntax.definitions)),
@@ -288,6 +301,7 @@ impl<'a> Comparison<'a> {
                 .map(|it| (it.name.as_str(), it))
                 .collect()
         };
+
         let mut deleted = BTreeSet::new();
         for (name, (new, old)) in paired(oneofs(reader), oneofs(writer)) {
             let path = format!("{outer}/{name}");
@@ -296,6 +310,7 @@ impl<'a> Comparison<'a> {
                 .filter_map(|it| writer.field(it.number.cast_unsigned()))
                 .collect();
             let single = known.iter().filter(|field| field.oneof.is_none()).count();
+
             if single
                 + known
                     .iter()
@@ -319,6 +334,7 @@ impl<'a> Comparison<'a> {
                     "leave these fields where they are, and give the oneof fields with new numbers";
                 self.refuse(kind, path.clone(), description, advice);
             }
+
             match (new, old) {
                 (Some(_), None) => self.note("ONEOF_ADDED", path),
                 (None, Some(old)) => {
@@ -385,6 +401,7 @@ impl<'a> Comparison<'a> {
         if old.name() != new.name() {
             self.note("FIELD_NAME_CHANGED", place.path.clone());
         }
+
         match (self.reader.map_entry(new), self.writer.map_entry(old)) {
             (Some(new), Some(old)) => {
                 self.types(place, new.0.type_, old.0.type_);
@@ -485,6 +502,7 @@ impl<'a> Comparison<'a> {
                 users: Vec::new(),
             });
         }
+
         let type_ = self.reader.messages[messages.0].full_name();
         let description = format!(
             "the type `{type_}` of {} differs between the reader and the writer",

@@ -27,6 +27,7 @@ pub fn earlier_form(schema: &Schema, nulls: Nulls) -> Result<String> {
     };
     let mut message = String::new();
     generator.message(schema, &name, "", &mut message)?;
+
     let mut text = "syntax = \"proto3\";\n".to_owned();
     if let Some(package) = package {
         text += &format!("package {package};\n");
@@ -88,10 +89,12 @@ impl Generator {
                 "{schema} is no struct, and Protobuf has only messages"
             )));
         };
+
         checked(name)?;
         let inner = format!("{indent}  ");
         let mut lines = String::new();
         let mut messages = Vec::<String>::new();
+
         // Two fields can have the same message.
         let mut add = |message: &str| {
             if !message.is_empty() && messages.iter().all(|known| known != message) {
@@ -99,6 +102,7 @@ impl Generator {
             }
         };
         let mut numbers = Numbers::of(fields);
+
         for field in fields {
             if field
                 .schema
@@ -112,6 +116,7 @@ impl Generator {
                     .map_or(field.name.as_str(), |(name, _)| name);
                 checked(name)?;
                 lines += &format!("{inner}oneof {name} {{\n");
+
                 for member in field.schema.fields().into_iter().flatten() {
                     let type_ = self.type_of(&member.schema, &inner)?;
                     add(&type_.message);
@@ -123,9 +128,11 @@ impl Generator {
                         numbers.of_field(&member.schema),
                     )?;
                 }
+
                 lines += &format!("{inner}}}\n");
                 continue;
             }
+
             let (label, type_) = self.field(&field.schema, &inner)?;
             add(&type_.message);
             lines += &line(
@@ -136,11 +143,13 @@ impl Generator {
                 numbers.of_field(&field.schema),
             )?;
         }
+
         write!(text, "{indent}message {name} {{\n{lines}").expect("a string takes everything");
         if !messages.is_empty() {
             text.push('\n');
             text.push_str(&messages.concat());
         }
+
         text.push_str(indent);
         text.push_str("}\n");
         Ok(())
@@ -172,6 +181,7 @@ impl Generator {
                         },
                     ));
                 }
+
                 self.anonymous += 1;
                 let name = format!("{DEFAULT_NAME}{}", self.anonymous);
                 let entry = Schema::structure()
@@ -196,6 +206,7 @@ impl Generator {
                 } else {
                     Nulls::Default
                 };
+
                 match nulls {
                     Nulls::Default => Ok(("", type_)),
                     Nulls::Optional => Ok(("optional ", type_)),

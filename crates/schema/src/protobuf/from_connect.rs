@@ -56,6 +56,7 @@ pub(crate) fn generate(schema: &Schema, nulls: Nulls, mapping: Mapping) -> Resul
         source.definitions.messages = wrappers
             .flat_map(|(_, it)| it.definitions.messages.clone())
             .collect();
+
         if mapping.confluent_text {
             source.options = options_of_wrappers();
             source
@@ -69,9 +70,11 @@ pub(crate) fn generate(schema: &Schema, nulls: Nulls, mapping: Mapping) -> Resul
                 .messages
                 .cold_sort_by_key(|message| message.name != wrapper(scalar));
         }
+
         source.package = "google.protobuf".to_owned();
         return Ok(printer::print(&source, None));
     };
+
     let mut generator = Generator {
         nulls,
         confluent_text: mapping.confluent_text,
@@ -79,12 +82,14 @@ pub(crate) fn generate(schema: &Schema, nulls: Nulls, mapping: Mapping) -> Resul
         anonymous: 0,
         types: HashMap::new(),
     };
+
     if let Some((package, _)) = schema.name().and_then(|name| name.rsplit_once('.')) {
         package
             .split('.')
             .try_for_each(|part| checked(part).map(drop))?;
         package.clone_into(&mut source.package);
     }
+
     let name = generator.name(schema);
     source
         .definitions
@@ -122,6 +127,7 @@ fn options_of_wrappers() -> Vec<ProtoOption> {
         ("objc_class_prefix", "GPB"),
         ("csharp_namespace", "Google.Protobuf.WellKnownTypes"),
     ];
+
     let constant = |value: &str| {
         if value == "true" {
             Constant::Word(value.into())
@@ -171,6 +177,7 @@ impl Generator {
             definitions: &mut message.definitions,
         };
         let mut numbers = Numbers::of(fields);
+
         for field in fields {
             let Some(members) = union_members(&field.schema) else {
                 let number = numbers.of_field(&field.schema);
@@ -179,6 +186,7 @@ impl Generator {
                     .push(self.field(&mut parent, field, number, false)?);
                 continue;
             };
+
             let declared = field
                 .schema
                 .name()
@@ -188,6 +196,7 @@ impl Generator {
                 name: checked(declared.unwrap_or(oneof_name(&field.name)))?,
                 ..Oneof::default()
             };
+
             for member in members {
                 let number = numbers.of_field(&member.schema);
                 oneof
@@ -216,6 +225,7 @@ impl Generator {
                 &field.schema,
             ),
         };
+
         let is_collection =
             |schema: &Schema| matches!(schema.kind(), Kind::Array(_) | Kind::Map(..));
         let has_nested_collection = match field.schema.kind() {
@@ -225,12 +235,14 @@ impl Generator {
             }
             _ => false,
         };
+
         if has_nested_collection {
             let limit = "Protobuf has no lists or maps directly inside a list, a map or a `oneof`";
             return Err(Error::schema(format!(
                 "{limit}, as the field `{name}` would need"
             )));
         }
+
         let is_wrapped = if is_member {
             schema.parameter(WRAPPER).is_some()
         } else {
@@ -283,6 +295,7 @@ impl Generator {
             (None, Some(scalar)) => return Ok(scalar.name().to_owned()),
             (None, None) => return self.define(parent, field, schema),
         };
+
         if !self.imports.contains(&file) {
             self.imports.push(file);
         }
@@ -308,6 +321,7 @@ impl Generator {
         } else if name == field {
             name += "Message";
         }
+
         let base = name.clone();
         let mut count = 1;
         while let Some(known) = self.types.get(&qualified(parent.full_name, &name)) {
@@ -317,6 +331,7 @@ impl Generator {
             count += 1;
             name = format!("{DEFAULT_NAME}{count}{base}");
         }
+
         self.types
             .insert(qualified(parent.full_name, &name), Arc::clone(schema));
         let entry;
@@ -337,6 +352,7 @@ impl Generator {
             }
             _ => schema.fields(),
         };
+
         match fields {
             Some(fields) => {
                 parent
@@ -433,6 +449,7 @@ fn meta(schema: &Schema) -> Option<ProtoOption> {
         (_, Kind::Int16) => vec![("connect.type", "int16".to_owned())],
         _ => return None,
     };
+
     let pair = |(key, value): (&str, String)| {
         let mut pair = [("key", key.to_owned()), ("value", value)];
         if has_value_first(key) {
@@ -443,6 +460,7 @@ fn meta(schema: &Schema) -> Option<ProtoOption> {
                 .into(),
         )
     };
+
     let params = (
         "params".to_owned(),
         Constant::List(parameters.into_iter().map(pair).collect()),

@@ -37,6 +37,7 @@ fn well_known(message: &Message) -> Option<WellKnown> {
     {
         return None;
     }
+
     let shape: Vec<(Type, bool)> = fields
         .iter()
         .map(|field| (field.type_, field.is_repeated))

@@ -144,6 +144,7 @@ pub(super) fn unescape(mut rest: &str) -> Option<String> {
                 continue;
             }
         };
+
         let length = digits
             .chars()
             .take(max_length)

@@ -255,6 +255,7 @@ impl<'a> Parser<'a> {
             type_name: self.type_name()?,
             ..Field::default()
         };
+
         if field.type_name == "map" && self.symbol('<')? {
             if label.is_some() {
                 return Err(error(field.position, "a map cannot have a label"));
@@ -264,6 +265,7 @@ impl<'a> Parser<'a> {
             field.type_name = self.type_name()?;
             self.expect('>')?;
         }
+
         field.name = self.name()?;
         self.expect('=')?;
         field.number = self.number()?;
@@ -275,6 +277,7 @@ impl<'a> Parser<'a> {
                 _ => field.options.push(option),
             }
         }
+
         self.expect(';')?;
         Ok(Arc::new(field))
     }
@@ -347,6 +350,7 @@ impl<'a> Parser<'a> {
         let name = self.name()?;
         let request = self.method_type()?;
         self.word("`returns`", |word| word == "returns")?;
+
         let response = self.method_type()?;
         let mut options = Vec::new();
         if !self.symbol(';')? {
@@ -358,6 +362,7 @@ impl<'a> Parser<'a> {
                 }
             })?;
         }
+
         Ok(Method {
             name,
             position,
@@ -433,6 +438,7 @@ impl<'a> Parser<'a> {
                 );
             }
         }
+
         let name = path.remove(0);
         path.iter().try_for_each(|_| self.enter())?;
         let value = self.constant()?;
@@ -455,6 +461,7 @@ impl<'a> Parser<'a> {
         };
         self.advance()?;
         self.enter()?;
+
         let constant = if end == ']' {
             self.list()
         } else {
@@ -488,6 +495,7 @@ impl<'a> Parser<'a> {
                 self.name()?
             };
             self.symbol(':')?;
+
             let value = self.constant()?;
             let index = *indexes.entry(name.clone()).or_insert(fields.len());
             match fields.get_mut(index) {
@@ -498,6 +506,7 @@ impl<'a> Parser<'a> {
                 }
                 None => fields.push((name, value)),
             }
+
             if !self.symbol(',')? {
                 self.symbol(';')?;
             }

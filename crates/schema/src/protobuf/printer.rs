@@ -44,6 +44,7 @@ impl Printer<'_> {
         {
             self.put(&format!("syntax = \"{}\";\n", syntax.name()));
         }
+
         if !source.package.is_empty() {
             self.put(&format!("package {};\n", source.package));
         }
@@ -61,6 +62,7 @@ impl Printer<'_> {
                 self.put(&format!("{keyword}{};\n", quoted(import)));
             }
         }
+
         self.section(source.options.len());
         self.option_statements(&source.options);
         self.types(&source.definitions);
@@ -151,6 +153,7 @@ impl Printer<'_> {
         self.option_statements(&message.options);
         self.fields(&message.fields);
         self.section(message.oneofs.len());
+
         let lowest = |oneof: &Oneof| {
             oneof
                 .fields
@@ -159,6 +162,7 @@ impl Printer<'_> {
                 .min()
                 .unwrap_or_default()
         };
+
         for oneof in self.ordered(&message.oneofs, lowest) {
             if self.normalized.is_none() || !oneof.fields.is_empty() {
                 self.open(&format!("oneof {}", oneof.name));
@@ -169,6 +173,7 @@ impl Printer<'_> {
                 self.close("}\n");
             }
         }
+
         self.groups(&message.groups);
         self.extensions(message);
         self.extends(&message.definitions.extends);
@@ -204,6 +209,7 @@ impl Printer<'_> {
             (None, None) => format!("{}{}", label(field.label), self.type_name(&field.type_name)),
         };
         self.put(&format!("{type_} {} = {}", field.name, field.number));
+
         let mut options = field.options.clone();
         options.extend(
             field
@@ -211,6 +217,7 @@ impl Printer<'_> {
                 .clone()
                 .map(|value| ProtoOption::new("default", false, value)),
         );
+
         let json_name = field.json_name.clone().map(Constant::String);
         options.extend(json_name.map(|value| ProtoOption::new("json_name", false, value)));
         self.option_list(&options);
@@ -227,6 +234,7 @@ impl Printer<'_> {
         else {
             return None;
         };
+
         let [key, value] = &file.messages[*index].fields[..] else {
             return None;
         };
@@ -263,6 +271,7 @@ impl Printer<'_> {
             usize::MAX
         };
         let mut statements = Vec::new();
+
         for statement in &message.extensions {
             statements.extend(
                 statement
@@ -271,6 +280,7 @@ impl Printer<'_> {
                     .map(|ranges| (ranges, &statement.options)),
             );
         }
+
         let first = |ranges: &[Reserved]| {
             if let [Reserved::Numbers(first, _), ..] = ranges {
                 *first
@@ -278,6 +288,7 @@ impl Printer<'_> {
                 0
             }
         };
+
         for (ranges, options) in self.ordered(&statements, |(ranges, _)| first(ranges)) {
             self.put(&format!("extensions {}", self.ranges(ranges)));
             self.option_list(options);
@@ -308,6 +319,7 @@ impl Printer<'_> {
                 None => blocks.push((message, extend.fields.clone())),
             }
         }
+
         for (message, fields) in blocks {
             self.open(&format!("extend {message}"));
             self.fields(&fields);
@@ -321,6 +333,7 @@ impl Printer<'_> {
         if found.reserved.is_empty() {
             self.section(found.options.len() + found.values.len());
         }
+
         self.option_statements(&found.options);
         let mut values: Vec<_> = found.values.iter().collect();
         if self.normalized.is_some() {
@@ -328,6 +341,7 @@ impl Printer<'_> {
                 (left.number, &left.name).cmp(&(right.number, &right.name))
             });
         }
+
         for value in values {
             self.put(&format!("{} = {}", value.name, value.number));
             self.option_list(&value.options);
@@ -349,6 +363,7 @@ impl Printer<'_> {
                         self.type_name(name)
                     )
                 });
+
             let head = format!("rpc {} ({request}) returns ({response})", method.name);
             if method.options.is_empty() {
                 self.put(&format!("{head};\n"));

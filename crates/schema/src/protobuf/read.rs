@@ -94,6 +94,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                 self.skip(wire)?;
                 continue;
             };
+
             let field = &message.fields[found];
             let column = column_of(field.index);
             self.builds = column.is_some();
@@ -138,6 +139,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                 }
             }
         }
+
         for (index, values) in many {
             let Some(column) = column_of(index) else {
                 continue;
@@ -147,6 +149,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                 RepeatedValues::Entries(entries) => Value::unique_map(entries.into()),
             };
         }
+
         if may_be_split {
             self.at = start;
             self.merge(message, row, &column_of)?;
@@ -174,19 +177,23 @@ impl<'a, 'b> Reader<'a, 'b> {
             let (Shape::Plain(type_) | Shape::Present(type_)) = &field.shape else {
                 return Ok(false);
             };
+
             let entry = latest
                 .entry(field.index)
                 .or_insert((field, type_, Vec::new()));
+
             // Another member of a `oneof` begins anew.
             if entry.0.number != field.number {
                 *entry = (field, type_, Vec::new());
             }
+
             if is_message(type_) {
                 let part = reader.part()?;
                 entry.2.push(part.at..part.end);
             }
             Ok(is_message(type_))
         })?;
+
         for (field, type_, parts) in latest.into_values().filter(|(_, _, parts)| parts.len() > 1) {
             let parts: Vec<&[u8]> = parts
                 .into_iter()
@@ -339,6 +346,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                     Ok(true)
                 })?;
                 self.budget.spend_on_scale(own, *scale)?;
+
                 let decimal = Decimal::from_signed_bytes(&self.buffer.bytes[digits], own);
                 decimal.with_scale(*scale).unwrap_or(decimal).into()
             }

@@ -125,6 +125,7 @@ fn the_parts_of_a_message_are_merged() {
             "{bytes:?}"
         );
     };
+
     let inner =
         |x: i32, y: &[i32]| row([x.into(), Value::array(y.iter().map(|y| Value::Int32(*y)))]);
     check(
@@ -142,6 +143,7 @@ fn the_parts_of_a_message_are_merged() {
         &[10, 2, 8, 1, 10, 4, 16, 0xc0, 0x84, 0x3d],
         Value::Timestamp(1_001),
     );
+
     let union = "oneof u { I a = 1; int32 b = 2; }";
     check(
         union,
@@ -184,6 +186,7 @@ fn files_for_schemas_lead_back() {
             "f",
             Schema::map(Schema::float64(), inner.optional()).optional(),
         );
+
     let schema = fields.build().unwrap();
     let text = from_connect(&schema, Nulls::Default).unwrap();
     let message = Protobuf::parse(&text, [], MessageSelector::At(&[0]), Nulls::Default)
@@ -196,6 +199,7 @@ fn files_for_schemas_lead_back() {
         Value::Time(3_723_004),
         Value::map([(0.5, row([2.into()]))]),
     ]);
+
     let mut bytes = Vec::new();
     message.write(&value, &mut bytes).unwrap();
     assert_eq!(
@@ -204,6 +208,7 @@ fn files_for_schemas_lead_back() {
         "{text}"
     );
     message.schema().validate(&value).unwrap();
+
     let kinds = |schema: &Schema| -> Vec<&str> {
         schema
             .fields()
@@ -244,6 +249,7 @@ fn fields_can_be_null_in_two_ways() {
         message
             .write(&row([Value::Null, "".into()]), &mut bytes)
             .unwrap();
+
         let null = if nulls == Nulls::Default {
             0.into()
         } else {
@@ -396,6 +402,7 @@ fn damaged_messages_are_errors() {
     ] {
         assert!(matches!(read(bytes), Err(Error::Data(_))), "{bytes:?}");
     }
+
     // Fields that the schema does not know are skipped.
     assert!(
         read(&[

@@ -31,6 +31,7 @@ pub(super) fn convert(
         ),
         MessageSelector::Named(name) => file.message_named(name)?,
     };
+
     let mut converter = Converter {
         file,
         known: HashMap::new(),
@@ -39,6 +40,7 @@ pub(super) fn convert(
         nulls,
         mapping,
     };
+
     let message = converter.message(index)?;
     let wrapped = match &*message.fields {
         [
@@ -111,6 +113,7 @@ impl<'a> Converter<'a> {
                 empty.push(Value::Null);
                 continue;
             }
+
             let (shape, schema) = self.field(field)?;
             structure = structure.field(
                 field.name(),
@@ -129,6 +132,7 @@ impl<'a> Converter<'a> {
                 shape,
             });
         }
+
         let inner: Vec<&Message> = fields.iter().flat_map(Field::messages).collect();
         let node_count = inner.iter().fold(fields.len(), |sum: usize, message| {
             sum.saturating_add(message.node_count)
@@ -142,12 +146,14 @@ impl<'a> Converter<'a> {
         if node_count > MAX_NODES || depth > MAX_DEPTH {
             return Err(too_large());
         }
+
         fields.cold_sort_by_key(|field| field.number);
         let mut schema = structure.build()?;
         if !message.syntax.name.starts_with(DEFAULT_NAME) {
             schema =
                 schema.with_name(self.name(scope_of(message.full_name()), &message.syntax.name));
         }
+
         Ok(Message {
             schema: schema.optional().into(),
             fields: fields.into(),
@@ -183,10 +189,12 @@ impl<'a> Converter<'a> {
             if matches!(type_, Type::Wrapper(_)) {
                 schema = schema.with_parameter(WRAPPER, "true");
             }
+
             structure = structure.field(
                 field.name(),
                 schema.with_parameter(TAG, field.number.to_string()),
             );
+
             let member = Some((member, members.len()));
             fields.push(Field {
                 number: field.number,
@@ -216,6 +224,7 @@ impl<'a> Converter<'a> {
             }
             return Ok((Shape::Map(key, value), schema.optional()));
         }
+
         let type_ = self.type_of(field)?;
         let schema = schema_of(&type_).optional();
         Ok(if field.is_repeated {
@@ -296,6 +305,7 @@ impl<'a> Converter<'a> {
         if self.enum_values > 5 * MAX_NODES {
             return Err(too_large());
         }
+
         let values = values
             .iter()
             .map(|value| (value.number, Text::from(value.name.as_str())))

@@ -251,6 +251,7 @@ impl File {
             }
             Some((found?, indexes))
         };
+
         let package = self
             .roots
             .first()

@@ -28,6 +28,7 @@ pub(super) fn fields(message: &Message, row: &[Value], bytes: &mut Vec<u8>) -> R
                 None => continue,
             },
         };
+
         if value.is_null() {
             continue;
         }
@@ -214,6 +215,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
                     decimal.scale()
                 )));
             }
+
             tag(1, 2, bytes);
             prefixed(&decimal.to_signed_bytes(), bytes);
             let precision = i64::try_from(decimal.precision()).unwrap_or_default();

@@ -73,6 +73,7 @@ impl Client {
         {
             return Err(Error::NotFound(what()));
         }
+
         let response = match id {
             SchemaId::Id(id) => self.request(&format!("/schemas/ids/{id}"), None, &what),
             SchemaId::Guid(guid) => {
@@ -85,6 +86,7 @@ impl Client {
                 }
             }
         };
+
         if let Err(Error::NotFound(_)) = response {
             self.missing_ids.put(id, Instant::now());
         }
@@ -100,6 +102,7 @@ impl Client {
                 "the schema with the id {id} has {rule}, which is not executed when records are read"
             );
         }
+
         let schema = CachedSchema {
             definition,
             guid: json["guid"].as_str().and_then(|guid| guid.parse().ok()),
@@ -125,10 +128,12 @@ impl Client {
         )?;
         let id = number(&json, "id")?;
         let definition = Arc::new(definition(&json)?);
+
         // Not every registry repeats the rules when it is asked for the id.
         if json["ruleSet"].is_object() {
             self.cache_schema(SchemaId::Id(id), definition.clone(), &json);
         }
+
         Ok(Version {
             id,
             version: number(&json, "version")?,
@@ -141,6 +146,7 @@ impl Client {
         if let Some(id) = self.ids.get(&key) {
             return Ok(id);
         }
+
         let what = || format!("such schema in the subject `{subject}`");
         let path = format!(
             "{path}{}",
@@ -150,6 +156,7 @@ impl Client {
                 ""
             }
         );
+
         let id = number(
             &self.request(&path, Some(&request_body(definition)), &what)?,
             "id",
@@ -201,11 +208,13 @@ impl Client {
                 {
                     result = next;
                 }
+
                 if retries == self.config.max_retries
                     || !result.as_ref().is_err_and(Error::is_retriable)
                 {
                     return result;
                 }
+
                 thread::sleep(backoff.min(self.config.max_retry_backoff));
                 (retries, backoff) = (retries + 1, backoff.saturating_mul(2));
             }
@@ -230,12 +239,14 @@ impl Client {
                 .header("Content-Type", CONTENT_TYPE)
                 .body(body.to_string());
         }
+
         if let Some(tokens) = &self.config.tokens {
             request = request.header("Authorization", &format!("Bearer {}", token(tokens, url)?));
         }
         for (name, value) in &self.config.headers {
             request = request.header(name, value);
         }
+
         let response = request
             .send_blocking()
             .map_err(|error| match error.kind() {

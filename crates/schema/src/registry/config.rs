@@ -287,17 +287,20 @@ impl<'a> Settings<'a> {
                 "`{ISSUER_URL}` is `{shown}`; expected an HTTP URL: {reason}"
             )));
         }
+
         let mut settings = oauth::Settings::default();
         url.clone_into(&mut settings.url);
         settings.client_id = Some(self.require("bearer.auth.client.id")?.to_owned());
         settings.client_secret = Some(self.require("bearer.auth.client.secret")?.to_owned());
         settings.scope = self.take("bearer.auth.scope").map(str::to_owned);
+
         // The client repeats the whole request, as `max.retries` says.
         settings.retry.max = settings.retry.initial;
         let mut tls = BTreeMap::new();
         for (name, (_, value)) in self.0.iter().filter(|(name, _)| name.starts_with("ssl.")) {
             tls.insert((*name).to_owned(), (*value).to_owned());
         }
+
         TokenSource::new(settings, Some(&tls))
             .map_err(|error| Error::Setting(format!("schema.registry: {error}")))
     }
@@ -317,6 +320,7 @@ impl<'a> Settings<'a> {
                 "`proxy.host` has a login, which everybody could read".to_owned(),
             ));
         }
+
         let proxy = Proxy::parse(host, Some(port), ("", ""));
         proxy
             .map(Some)

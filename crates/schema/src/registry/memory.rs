@@ -100,6 +100,7 @@ impl Registry for Memory {
         if let Some(id) = content.find(subject, definition) {
             return Ok(id);
         }
+
         let known = content
             .schemas
             .iter()

@@ -29,10 +29,12 @@ fn server(responses: Vec<(u16, &'static str)>) -> (SocketAddr, mpsc::Receiver<St
                 }
                 request += &line;
             }
+
             let mut content = vec![0; length];
             reader.read_exact(&mut content).unwrap();
             request += &String::from_utf8(content).unwrap();
             sender.send(request).unwrap();
+
             let length = body.len();
             write!(stream, "HTTP/1.1 {status} x\r\nLocation: http://new.example/\r\nContent-Length: {length}\r\n\r\n{body}").unwrap();
         }
@@ -51,6 +53,7 @@ fn schemas_are_fetched_once() {
     let client = client(address);
     let found = client.schema(7).unwrap();
     assert_eq!(found, client.schema(7).unwrap());
+
     let reference = Reference {
         name: "a".to_owned(),
         subject: "s".to_owned(),
@@ -62,6 +65,7 @@ fn schemas_are_fetched_once() {
         references: vec![reference],
     };
     assert_eq!(*found, expected);
+
     let requests: Vec<String> = requests.iter().collect();
     assert_eq!(
         requests.len(),
@@ -88,6 +92,7 @@ fn schemas_are_registered_under_their_subject() {
     let definition = Definition::new(Format::Json, "{}");
     assert_eq!(client.register("a/b", &definition), Ok(3));
     assert_eq!(client.register("a/b", &definition), Ok(3));
+
     let latest = client.latest("a/b").unwrap();
     assert_eq!(
         latest,
@@ -97,6 +102,7 @@ fn schemas_are_registered_under_their_subject() {
             definition: definition.into()
         }
     );
+
     let requests: Vec<String> = requests.iter().collect();
     assert!(
         requests[0].starts_with("POST /base/subjects/a%2Fb/versions HTTP/1.1\r\n"),
@@ -122,9 +128,11 @@ fn guids_lead_to_schemas_and_back() {
         (404, no_path),
         (404, no_path),
     ]);
+
     let client = client(address);
     let guid = client.guid(7).unwrap();
     assert_eq!(client.schema_by_guid(guid), client.schema(7));
+
     // A registry from before GUIDs has no such schema. One with a wrong URL says nothing about it.
     assert!(matches!(
         client.schema_by_guid(Guid([1; 16])),
@@ -134,6 +142,7 @@ fn guids_lead_to_schemas_and_back() {
         client.schema_by_guid(Guid([1; 16])),
         Err(Error::Refused { code: 404, .. })
     ));
+
     let request = requests.iter().nth(1).unwrap();
     assert!(
         request.starts_with("GET /base/schemas/guids/00000000-0000-0000-0000-0000000000ff "),
@@ -174,11 +183,13 @@ fn refusals_say_why() {
         (404, "<html>"),
         (307, ""),
     ]);
+
     let client = client(address);
     assert_eq!(
         client.schema(1),
         Err(Error::NotFound("schema with the id 1".to_owned()))
     );
+
     let text = |error: Error| {
         assert!(!error.is_retriable());
         error.to_string()
@@ -274,6 +285,7 @@ fn credentials_are_sent_or_named_as_unused() {
         ("bearer.auth.credentials.source", "STATIC_TOKEN"),
         ("bearer.auth.identity.pool.id", "p"),
     );
+
     for (user, settings, headers, unused) in [
         ("", &[info][..], &["Authorization: Basic YTpi"][..], &[][..]),
         (
@@ -322,6 +334,7 @@ fn credentials_are_sent_or_named_as_unused() {
             unused
         );
         Client::new(config).schema(1).unwrap();
+
         let request = requests.recv().unwrap();
         let is_usual = |line: &&str| {
             ["GET", "Accept", "Host", "User-Agent"]
@@ -362,6 +375,7 @@ fn a_token_is_fetched_and_kept_until_it_expires() {
     ]);
     let (registry, requests) = server(vec![(200, INT); 3]);
     let client = oauth_client(registry, issuer);
+
     for (id, token) in [(1, "old"), (2, "new"), (3, "new")] {
         client.schema(id).unwrap();
         let request = requests.recv().unwrap();
@@ -371,6 +385,7 @@ fn a_token_is_fetched_and_kept_until_it_expires() {
         );
         assert!(request.contains("Target-Sr-Cluster: c"), "{request}");
     }
+
     let grant = grants.recv().unwrap();
     assert!(
         grant.contains("Basic YTpi") && grant.ends_with("client_credentials&scope=schemas"),
@@ -441,6 +456,7 @@ fn a_schema_with_a_rule_for_writers_can_be_read_but_not_written() {
             };
             let codec = Codec::new(Arc::new(client), Format::Avro, false, options);
             let data = codec.decode(&vec![0, 0, 0, 0, 3, 2].into()).unwrap();
+
             for result in [
                 codec.encode("t", &data.schema.unwrap(), &data.value),
                 codec.encode_with(3, &data.value),
@@ -466,6 +482,7 @@ fn the_policies_judge_settings_with_and_without_the_prefix() {
         ("url.randomize", "true"),
     ]);
     assert_eq!(notices.unwrap().len(), 1);
+
     for key in [
         "bearer.auth.custom.provider.class",
         "rule.executors",
@@ -524,6 +541,7 @@ fn settings_have_confluents_names() {
             .unwrap()
             .is_some()
     );
+
     let url = ("schema.registry.url", "http://u:secret@a");
     let source = "basic.auth.credentials.source";
     for (settings, expected) in [
@@ -614,6 +632,7 @@ fn references_stand_before_what_uses_them() {
     };
     registry.register("c", &using("c", &[])).unwrap();
     registry.register("b", &using("b", &["c"])).unwrap();
+
     let names = |definition: &Definition| {
         references(&registry, definition)
             .map(|found| found.into_iter().map(|(name, _)| name).collect::<Vec<_>>())

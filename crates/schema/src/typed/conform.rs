@@ -50,6 +50,7 @@ fn write_json(value: &Value, json: &mut Writer<'_, String>) -> Result<()> {
         );
         write_json(value, json)
     };
+
     match (value, value.as_struct()) {
         (_, Some([variant, content])) => json.object([(variant, content)], member),
         (Value::Map(entries), _) => {
@@ -131,6 +132,7 @@ fn record(entries: &[(Value, Value)], fields: &Fields) -> Result<Value> {
             }
         }
     }
+
     let complete = |(value, field): (Option<Value>, &Field)| {
         let value = value.or_else(|| field.schema.default().cloned());
         let value = value.or_else(|| field.schema.is_optional().then_some(Value::Null));
@@ -165,6 +167,7 @@ fn union(value: &Value, members: &Fields) -> Result<Value> {
             .iter()
             .find_map(|member| Some((member, conform(value, &member.schema).ok()?))),
     };
+
     let Some((member, chosen)) = chosen else {
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
         return Err(Error::data(format!(
@@ -173,6 +176,7 @@ fn union(value: &Value, members: &Fields) -> Result<Value> {
             names.join(", ")
         )));
     };
+
     let mut values = vec![Value::Null; members.len()];
     values[member.index] = chosen;
     Ok(Value::Struct(values.into()))

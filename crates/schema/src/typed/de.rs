@@ -89,6 +89,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
         if let Some(json) = self.json()? {
             return json.deserialize_any(visitor).map_err(de::Error::custom);
         }
+
         match (
             self.value,
             self.writer.kind(),

@@ -70,6 +70,7 @@ fn a_struct_has_the_bytes_of_avro() {
         {"name":"photo","type":"bytes"},
         {"name":"weights","type":{"type":"map","values":"float"}}"#,
     );
+
     let mut bytes = Vec::new();
     avro.write(&to_value(&order(), avro.schema()).unwrap(), &mut bytes)
         .unwrap();
@@ -77,6 +78,7 @@ fn a_struct_has_the_bytes_of_avro() {
         bytes,
         b"\x0e\0\x02\x02\x0442\x04\0\xfa\x02\x02\xff\x02\x02a\0\0\0\x3f\0"
     );
+
     let value = avro.read(&Arc::new(bytes.into()), 0).unwrap();
     assert_eq!(
         from_value::<Order>(&value, avro.schema(), None).unwrap(),
@@ -95,6 +97,7 @@ fn a_struct_has_the_bytes_of_protobuf() {
         enum Status { OPEN = 0; PAID = 1; }
         message Cash { int64 cents = 1; }
         message Card { string number = 1; }"#;
+
     let message = Protobuf::parse(text, [], MessageSelector::At(&[0]), Nulls::Default).unwrap();
     let mut bytes = Vec::new();
     message
@@ -104,6 +107,7 @@ fn a_struct_has_the_bytes_of_protobuf() {
         bytes,
         b"\x08\x07\x18\x01\x2a\x04\x0a\x0242\x32\x042.50\x38\x01\x42\x01\xff\x4a\x08\x0a\x01a\x15\0\0\0\x3f"
     );
+
     let value = message.read(&Arc::new(bytes.into()), 0).unwrap();
     assert_eq!(
         from_value::<Order>(&value, message.schema(), None).unwrap(),
@@ -129,6 +133,7 @@ fn an_older_record_gets_the_defaults_of_the_reader() {
             b: "none".into()
         }
     );
+
     let error = from_value::<New>(&value, old.schema(), None).unwrap_err();
     assert_eq!(error.to_string(), "missing field `b`");
 }

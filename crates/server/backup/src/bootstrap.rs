@@ -55,6 +55,7 @@ impl Bootstrap<'_> {
                 other => records.push(other),
             }
         }
+
         for &broker_id in &self.options.brokers {
             records.push(
                 RegisterBrokerRecord {
@@ -66,6 +67,7 @@ impl Bootstrap<'_> {
                 .into(),
             );
         }
+
         let next_producer_id = old
             .next_producer_id()
             .saturating_add(PRODUCER_ID_STEP * i64::from(self.steps));
@@ -77,6 +79,7 @@ impl Bootstrap<'_> {
             }
             .into(),
         );
+
         let Self {
             options,
             timeline,
@@ -109,6 +112,7 @@ impl Bootstrap<'_> {
         } = self.options;
         let mut replicas = old.replicas.clone();
         replicas.retain(|id| !old.removing_replicas.contains(id));
+
         let count = replication_factor
             .unwrap_or(replicas.len())
             .clamp(1, brokers.len());
@@ -122,6 +126,7 @@ impl Bootstrap<'_> {
                 .map(|at| brokers[at % brokers.len()])
                 .collect();
         }
+
         // The leader commits as soon as this many are in sync. A further eligible replica could then lack records.
         let minimum = image
             .topic(TopicId(old.topic_id))

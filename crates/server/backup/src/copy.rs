@@ -89,9 +89,11 @@ impl LogCopy {
         {
             return Some(first);
         }
+
         if shared.len() < MAX_SHARED_CHUNKS || new_bytes == 0 {
             return None;
         }
+
         // A chunk waits until the later ones are as large, so each upload doubles it.
         let is_outgrown =
             |at: &usize| u64::from(shared[*at].size) <= total(&shared[at + 1..]) + new_bytes as u64;

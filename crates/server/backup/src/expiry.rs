@@ -18,6 +18,7 @@ impl Repository {
         for id in needed.difference(&present) {
             self.mark_damaged(*id).await?;
         }
+
         let mut oldest = None;
         for &number in &numbers {
             let Some(point) = Error::unless_damaged(self.point(number).await)? else {
@@ -28,6 +29,7 @@ impl Repository {
             }
             oldest = Some(point);
         }
+
         // While the newest point is not whole, an old one may be the last that is.
         let Some(oldest) = oldest.filter(|_| needed.is_subset(&present)) else {
             return Ok(());
@@ -35,12 +37,14 @@ impl Repository {
         let Some(kept) = Error::unless_damaged(self.objects_of(&oldest).await)? else {
             return Ok(());
         };
+
         let keys = numbers
             .iter()
             .filter(|number| **number < oldest.number)
             .map(|number| self.point_key(*number))
             .collect();
         self.delete(keys).await?;
+
         for (kind, all) in [(DATA, present), (DAMAGED, self.damaged_objects().await?)] {
             let keys = all
                 .difference(&kept)

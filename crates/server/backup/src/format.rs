@@ -130,6 +130,7 @@ impl Point {
         for count in [self.topics, self.partitions, self.bytes] {
             out.put_i64(count.cast_signed());
         }
+
         put_len(&mut out, self.lineage.len());
         self.lineage.iter().for_each(|id| out.put_uuid(*id));
         put_len(&mut out, self.defaults.len());
@@ -137,6 +138,7 @@ impl Point {
             put_field(&mut out, key.as_bytes());
             put_field(&mut out, value.as_bytes());
         }
+
         put_len(&mut out, self.indexes.len());
         for (broker, index) in &self.indexes {
             out.put_i32(*broker);

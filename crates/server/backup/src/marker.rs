@@ -55,6 +55,7 @@ pub fn check_plan(
                 .any(|partition| partition.leader.is_none() && partition.replicas.contains(&id))
     };
     let own = folders(config).iter().find_map(|folder| read(fs, folder));
+
     match (own, image.restore().map(|restore| restore.plan)) {
         (Some(own), Some(plan)) if own != plan => Err(format!(
             "it was restored with `{own}`, and the cluster with `{plan}`; empty it, and run `mainstem restore` with the options of the cluster"

@@ -67,6 +67,7 @@ impl Repository {
         let names: BTreeSet<&str> = names
             .filter(|name| timeline.is_none_or(|wanted| wanted == *name))
             .collect_set();
+
         if names.is_empty() {
             let which = timeline
                 .map(|name| format!(" in the timeline `{name}`"))
@@ -75,6 +76,7 @@ impl Repository {
                 "{store} has no restore point{which}"
             )));
         }
+
         Ok(names
             .into_iter()
             .map(|name| Self::new(store.clone(), name))
@@ -116,6 +118,7 @@ impl Repository {
                 .await
                 .map(|()| id.clone())?,
         };
+
         if found != id {
             let other = String::from_utf8_lossy(&found[..found.len().min(64)])
                 .escape_debug()
@@ -125,6 +128,7 @@ impl Repository {
                  or get that cluster back with `mainstem restore`"
             )));
         }
+
         match store.create(CLUSTER, id).await {
             Err(error) if error.kind == ErrorKind::Exists => Ok(()),
             Err(error) => Err(error.into()),
@@ -201,6 +205,7 @@ impl Repository {
                 Err(error) => return Err(error),
             }
         }
+
         let which = if time_ms.is_some() {
             " from that time or before"
         } else {
@@ -231,6 +236,7 @@ impl Repository {
             image,
         );
         point.defaults = crate::retention::defaults(&config.properties);
+
         for (broker, id) in indexes {
             let index = Error::unless_damaged(self.index(id).await)?.ok_or_else(|| {
                 Error::Refused(format!("{} lacks what broker {broker} has uploaded; mainstem.backup.url must be the same place for all brokers", self.store))
@@ -238,15 +244,18 @@ impl Repository {
             point.bytes += index.values().map(LogCopy::bytes).sum::<u64>();
             point.indexes.push((broker.0, id));
         }
+
         self.create_data(point.metadata, format::encode_metadata(image))
             .await?;
         self.check_owner(image).await?;
+
         // A point of this number may have come and expired meanwhile.
         if self.numbers().await?.last().map_or(1, |last| last + 1) != number {
             return Err(Error::NotReady(format!(
                 "another broker has written restore point {number}"
             )));
         }
+
         self.create(self.point_key(number), point.encode()).await?;
         Ok(point)
     }

@@ -203,6 +203,7 @@ fn keep_records(
         }
         return;
     }
+
     let age_ms = UNIX_EPOCH
         .elapsed()
         .unwrap_or_default()
@@ -221,6 +222,7 @@ async fn check_name_is_free(
 ) -> Result<Vec<String>, Error> {
     let name = &options.name;
     let mut owners = repository.owners().await?;
+
     // Another node of this cluster was first.
     owners.pop_if(|last| options.adopts && last == name);
     let newest = repository
@@ -230,6 +232,7 @@ async fn check_name_is_free(
         .numbers()
         .await?
         .is_empty();
+
     if name == MAIN_TIMELINE
         || has_timeline
         || owners.contains(name)
@@ -254,6 +257,7 @@ impl RestoreOptions {
                 "--brokers must name each broker once, and has {brokers:?}"
             ));
         }
+
         match (
             config.node.process_roles.broker,
             brokers.contains(&id.0),
@@ -306,6 +310,7 @@ _ => return Ok(None),
         if let Some(count) = self.replication_factor {
             let _ = write!(plan, " --replication-factor {count}");
         }
+
         plan += if self.keeps_records {
             " --keep-records"
         } else {

@@ -35,6 +35,7 @@ pub(crate) fn defaults(file: &Properties) -> Vec<(String, String)> {
             .value
             .clone()
     };
+
     let all = DEFAULTS
         .map(|(name, key)| (key, value(name)))
         .into_iter()
@@ -60,6 +61,7 @@ pub(crate) fn inherit(
                 .iter()
                 .any(|entry| entry.0 == *key && built_in.contains(entry));
         records.extend(is_unset.then(|| setting(&ConfigResource::CLUSTER, key, value)));
+
         let outcome = if is_unset {
             "it becomes a cluster-wide setting, unless the controllers' files have it"
         } else {

@@ -66,6 +66,7 @@ fn content(log: &Log) -> Content {
                 min_one_batch: true,
             })
             .unwrap();
+
         if found.size == 0 {
             return (start, end, records);
         }
@@ -92,6 +93,7 @@ impl Fixture {
             "main",
         );
         repository.claim("cluster").await.unwrap();
+
         let partition = PartitionRecord {
             partition_id: 0,
             topic_id: TOPIC.0,
@@ -108,6 +110,7 @@ impl Fixture {
                 partition.into(),
             ])
             .unwrap();
+
         let uploader = Uploader::new(repository.clone(), host.threads, NodeId(1));
         Self {
             log,
@@ -134,6 +137,7 @@ impl Fixture {
                 })
                 .unwrap();
         }
+
         self.log
             .append_as_leader(Append::new(builder.build(), self.epoch, 0))
             .unwrap();
@@ -252,6 +256,7 @@ async fn only_new_records_are_uploaded_and_small_chunks_merge() {
         fixture.write(&[key], 100);
         fixture.point().await;
     }
+
     let last = fixture.check().await;
     let chunks = fixture.chunks(&last).await;
     assert_eq!(chunks[..1], fixture.chunks(&first).await);
@@ -356,6 +361,7 @@ async fn expiry_deletes_exactly_what_no_point_needs() {
             .unwrap();
         fixture.point().await;
     }
+
     let newest = fixture.point().await;
     let repository = &fixture.repository;
     repository.expire(&newest, 3).await.unwrap();

@@ -97,12 +97,14 @@ impl RemoteTier {
             Err(tier::Error::Damaged(_) | tier::Error::Conflict) => None,
             current => current?,
         };
+
         if current.is_some_and(|current| current.leader_epoch > epoch) {
             return Err(Error::Refused(format!(
                 "a restored cluster has led {} in the timeline `{}` already; choose another --name, and start no node before all are restored",
                 source.partition, self.timeline
             )));
         }
+
         let (resumption, damage) = match archive.resumption(&manifest, manifest.end).await {
             Err(error @ tier::Error::Damaged(_)) if skips_damage => {
                 let Manifest {
@@ -140,9 +142,11 @@ impl RemoteTier {
         if index > 0 {
             return Ok(());
         }
+
         let catalog = Catalog::new(self.store.clone(), &self.timeline);
         catalog.add(topic.id, &topic.name).await?;
         catalog.unmark(topic.id).await?;
+
         // Partitions that were added after the point may be added again, and must be empty then.
         let empty = Manifest::new(LeaderEpoch::ZERO, Offset::ZERO);
         for later in self.partitions(topic.id).await? {

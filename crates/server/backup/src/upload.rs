@@ -111,6 +111,7 @@ impl Uploader {
             .into_iter()
             .partition(|cut| cut.pin.log().config().compact);
         let mut index = Index::new();
+
         for cut in compacted.into_iter().chain(others) {
             self.drop_diverged(&cut).await?;
             while !self.extend(&cut, &retained).await? {
@@ -118,6 +119,7 @@ impl Uploader {
             }
             index.insert(cut.partition, self.copy_of(&cut).clone());
         }
+
         self.write_shared();
         let id = self.new_object();
         self.write(id, format::encode_index(&index));
@@ -132,6 +134,7 @@ impl Uploader {
         if std::mem::replace(&mut self.point, point) != point {
             self.copies.clear();
         }
+
         let previous = Error::unless_damaged(self.repository.point(point.saturating_sub(1)).await)?;
         let indexes = previous
             .map(|previous| previous.indexes)
@@ -139,6 +142,7 @@ impl Uploader {
         let (own, others): (Vec<_>, Vec<_>) = indexes
             .into_iter()
             .partition(|(broker, _)| *broker == self.broker.0);
+
         for (_, id) in own.into_iter().chain(others) {
             if cuts
                 .iter()
@@ -155,6 +159,7 @@ impl Uploader {
                 self.copies.entry(key).or_insert(copy);
             }
         }
+
         let mut unusable = self.repository.damaged_objects().await?;
         unusable.append(&mut self.unconfirmed);
         for copy in self.copies.values_mut() {
@@ -179,6 +184,7 @@ impl Uploader {
             .as_deref()
             .map(tier::Manifest::encode)
             .unwrap_or_default();
+
         let from = cut
             .tiered
             .as_ref()
@@ -187,6 +193,7 @@ impl Uploader {
         if is_compacted && copy.bytes() > 2 * log.size_in_bytes() {
             copy.truncate(0);
         }
+
         while let Some(last) = copy
             .chunks
             .last()
@@ -206,6 +213,7 @@ impl Uploader {
                 copy.chunks.len() - 1
             });
         }
+
         copy.writer = writer;
         Ok(())
     }
@@ -220,6 +228,7 @@ impl Uploader {
         let log = cut.pin.log();
         let copy = self.copies.entry(cut.partition).or_default();
         let mut piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
+
         // The bucket may have what a damaged log has lost.
         if let Some(first) = copy
             .first_to_merge(piece.bytes.len(), retained.start)
@@ -228,6 +237,7 @@ impl Uploader {
             copy.truncate(first);
             piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
         }
+
         let needs_all = log.config().compact
             && !copy.chunks.is_empty()
             && !StorageBug::BackupMissesTombstones.is_planted();
@@ -237,6 +247,7 @@ impl Uploader {
                 self.copy_of(cut).end = cut.end;
                 return Ok(true);
             }
+
             if let Some(throttle) = &mut self.throttle {
                 throttle.admit(piece.bytes.len() as u64).await;
             }
@@ -247,6 +258,7 @@ impl Uploader {
             if !needs_all {
                 cut.pin.release_below(chunk.end);
             }
+
             self.wait_for_writes(PARALLEL_WRITES - 1).await?;
             piece = read(&self.threads, cut, chunk.end, OBJECT_BYTES).await?;
         }
@@ -271,11 +283,13 @@ impl Uploader {
             end,
             shared_ms,
         };
+
         if shared_ms.is_none() {
             let object = self.new_object();
             self.write(object, bytes.into());
             return chunk(object, 0);
         }
+
         let (object, mut all) = self
             .shared
             .take()
@@ -364,6 +378,7 @@ fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
             piece.has_gaps = true;
             break;
         }
+
         for batch in Batches::new(found.clone()) {
             let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
             piece.has_gaps |=
@@ -373,6 +388,7 @@ fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
                 tier::crc32c(&batch.bytes()[..HEADER_LEN]),
             );
         }
+
         match piece.bytes.is_empty() {
             true => piece.bytes = found.into(),
             false => piece.bytes.extend_from_slice(&found),

@@ -94,6 +94,7 @@ impl Repository {
             RemoteTier::open(Some(store), (&point.cluster_id, self.timeline()), &sources).await?;
         let mut downloads = Downloads::new(self, chunks(&sources));
         let mut found = Vec::new();
+
         for source @ Source {
             partition, copy, ..
         } in &sources
@@ -114,6 +115,7 @@ impl Repository {
                         }),
                 );
             }
+
             for chunk in &copy.chunks {
                 match downloads.take(chunk).await {
                     Err(error @ Error::Damaged(..)) => {

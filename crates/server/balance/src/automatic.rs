@@ -35,6 +35,7 @@ impl Trigger {
             .into_iter()
             .map(|id| (id, self.away_since.get(&id).copied().unwrap_or(now)))
             .collect_map();
+
         let is_lost = |since: Instant| {
             timeout.is_some_and(|timeout| now.saturating_duration_since(since) >= timeout)
         };
@@ -62,10 +63,12 @@ impl Trigger {
             };
             replacement = plan(cluster, &goal);
         }
+
         let underloaded = self.underloaded(cluster, lost);
         if !replacement.moves.is_empty() || underloaded.is_empty() {
             return replacement;
         }
+
         // Racks or full disks can keep a broker underloaded for ever. That is no reason to move the others' replicas.
         let balanced = plan(cluster, &Goal::balance());
         let before = cluster.loads();
@@ -93,6 +96,7 @@ impl Trigger {
         if is_serviced || self.away_since.len() > lost.len() || cluster.is_reassigning() {
             return Vec::new();
         }
+
         let mut loads = cluster.loads();
         loads.retain(|id, _| cluster.is_alive(*id));
         let total: usize = loads.values().map(|load| load.replicas).sum();

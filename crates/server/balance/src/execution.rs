@@ -134,6 +134,7 @@ impl OpenMove {
             },
             target,
         ) = (&self.planned, partition.target());
+
         if target == *to {
             return if partition.is_reassigning() {
                 State::Running
@@ -141,6 +142,7 @@ impl OpenMove {
                 State::Completed
             };
         }
+
         // A cancelled reassignment leaves the former replicas in another order.
         let is_at_start = target.len() == from.len() && target.iter().all(|id| from.contains(id));
         let is_as_planned =
@@ -198,6 +200,7 @@ impl Traffic {
         if self.copying >= MAX_COPYING || brokers.iter().any(is_busy) {
             return false;
         }
+
         self.copying += 1;
         for id in brokers {
             self.count(*id, size);
@@ -261,6 +264,7 @@ impl Execution {
                 .map(|id| partition.missing_on(id))
                 .fold(0, u64::saturating_add);
             left = left.saturating_add(bytes.min(open.planned.bytes()));
+
             match open.state(Some(partition)) {
                 State::Running => {
                     missing = missing.saturating_add(bytes);
@@ -272,6 +276,7 @@ impl Execution {
                 State::Completed | State::Unexpected => {}
             }
         }
+
         self.progress.copied = self.progress.bytes.saturating_sub(left);
         if missing > 0 && missing < self.least_missing {
             (self.least_missing, self.last_progress) = (missing, now);
@@ -279,6 +284,7 @@ impl Execution {
         if !step.start.is_empty() {
             self.least_missing = u64::MAX;
         }
+
         step.elect = cluster
             .pending_elections()
             .take(MAX_PER_STEP)
@@ -314,6 +320,7 @@ impl Execution {
                 }
             }
         });
+
         if self.open.len() < before {
             (self.least_missing, self.last_progress) = (u64::MAX, now);
         }
@@ -330,6 +337,7 @@ fn watch(planned: &Move, cluster: &Cluster, limits: Limits, step: &mut Step) -> 
             .copied()
             .filter(|id| !partition.isr.contains(id))
     };
+
     let is_full = |id: &NodeId| {
         cluster
             .brokers
@@ -337,11 +345,13 @@ fn watch(planned: &Move, cluster: &Cluster, limits: Limits, step: &mut Step) -> 
             .and_then(|broker| broker.room(limits.min_free))
             .is_some_and(|room| room < 0)
     };
+
     if let Some(full) = copying().find(is_full) {
         step.pauses.insert(Pause::DiskFull(full));
         step.cancel.push(planned.partition.clone());
         return false;
     }
+
     let awaited = planned
         .to
         .iter()
@@ -384,6 +394,7 @@ fn start(
             lacks_room.then_some(Pause::DiskFull(*id))
         }
     };
+
     let offline = || {
         partition
             .leader
@@ -394,6 +405,7 @@ fn start(
         step.pauses.insert(pause);
         return;
     }
+
     // A move that replaces a running one does not wait for it: that one may never end.
     let is_free = new.is_empty() || partition.is_reassigning();
     if step.start.len() < MAX_PER_STEP && (is_free || traffic.admit(&new, partition.size(), limits))

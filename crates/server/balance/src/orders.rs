@@ -57,6 +57,7 @@ impl ReplicaOrders {
                 .or_default()
                 .push(id.index.to_string());
         }
+
         let mut text = String::new();
         for (topic, orders) in topics {
             let orders: Vec<_> = orders
@@ -68,6 +69,7 @@ impl ReplicaOrders {
                 text += &part;
             }
         }
+
         text.pop();
         text
     }

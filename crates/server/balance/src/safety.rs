@@ -70,6 +70,7 @@ pub fn risks_of_stopping(
                 .get(id)
                 .is_none_or(|broker| !broker.in_maintenance)
     };
+
     let mut risks = Vec::new();
     let left = voters
         .iter()
@@ -81,6 +82,7 @@ pub fn risks_of_stopping(
             voters: voters.len(),
         });
     }
+
     for (id, partition) in cluster.partitions_on(node) {
         let replicas = partition.origin().len();
         let left = partition
@@ -89,6 +91,7 @@ pub fn risks_of_stopping(
             .filter(|id| stays(id) && cluster.is_alive(**id))
             .count();
         let needed = min_in_sync(&id.topic).min(replicas).max(1);
+
         if partition.replicas.len() == 1 {
             risks.push(Risk::OnlyReplica(id.clone()));
         } else if left < needed {
@@ -156,10 +159,12 @@ mod tests {
                 true,
             )],
         );
+
         let one_left = [("partition t-0 would have 1 of 3", false)];
         let mut lagging = cluster(3, &[&[2, 3, 1]]);
         partition(&mut lagging, 0).isr = nodes(&[2, 1]);
         check(&lagging, &[], 2, &one_left);
+
         let mut second = cluster(3, &[&[2, 3, 1]]);
         broker(&mut second, 3).in_maintenance = true;
         check(&second, &[], 2, &one_left);

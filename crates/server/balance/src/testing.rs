@@ -36,6 +36,7 @@ pub(crate) fn cluster(brokers: i32, partitions: &[&[i32]]) -> Cluster {
             },
         )
     };
+
     let partitions = partitions
         .iter()
         .map(|replicas| healthy(nodes(replicas), 0));

@@ -29,6 +29,7 @@ pub fn lists(cluster: &Cluster, starting: &[Move]) -> Lists {
     let mut copies: BTreeMap<&PartitionId, [Vec<NodeId>; 2]> = running
         .map(|(id, partition)| (id, [partition.origin(), partition.adding.clone()]))
         .collect_map();
+
     for planned in starting
         .iter()
         .filter(|planned| planned.added().next().is_some())
@@ -38,6 +39,7 @@ pub fn lists(cluster: &Cluster, starting: &[Move]) -> Lists {
             [planned.from.clone(), planned.added().collect()],
         );
     }
+
     let mut lists = Lists::new();
     for (id, sides) in copies {
         for (list, mut brokers) in lists

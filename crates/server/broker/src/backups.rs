@@ -57,6 +57,7 @@ impl BackupTarget {
         else {
             return Ok(None);
         };
+
         let repository = Repository::new(
             tier::open_store(&url, &config.properties, host).map_err(refusal)?,
             node.image().timeline(),
@@ -83,9 +84,11 @@ impl BackupTarget {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("{url} does not respond"),
         };
+
         if is_empty {
             return Err(refusal(format!("{outage}; check the URL and the endpoint")));
         }
+
         // The coordinator repeats these checks.
         tracing::warn!(
             error = outage,
@@ -108,6 +111,7 @@ impl BackupTarget {
             .iter()
             .try_for_each(|point| repository.check_lineage(point, &node.image()));
         checked.map_err(|error: Error| refusal(error.to_string()))?;
+
         let thread = node
             .host
             .threads

@@ -176,6 +176,7 @@ impl<C: Coordinator> Driver<C> {
                         undone.records.is_empty(),
                         "undoing a refused batch must not write another"
                     );
+
                     let refused =
                         transition
                             .answers
@@ -211,6 +212,7 @@ impl<C: Coordinator> Driver<C> {
             );
             offset = offset.next();
         }
+
         self.core.appended(base_offset, offset);
         offset
     }
@@ -234,6 +236,7 @@ impl<C: Coordinator> Driver<C> {
                     .insert(age, (now.instant + self.commit_timeout, after));
             }
         }
+
         for effect in transition.effects {
             if own_end <= high_watermark {
                 outcome.effects.push(effect);
@@ -257,6 +260,7 @@ impl<C: Coordinator> Driver<C> {
             if at > now.instant {
                 break;
             }
+
             let age = *entry.key();
             entry.remove();
             let held = self
@@ -266,6 +270,7 @@ impl<C: Coordinator> Driver<C> {
             let PendingOutput::Answer(answer) = held else {
                 unreachable!("effects have no deadline")
             };
+
             outcome.answers.push(Answer {
                 reply: Err(Refusal::CommitTimeout.into()),
                 ..answer

@@ -141,6 +141,7 @@ fn check(script: &[(Do, &str)]) {
     };
     let mut log = TestLog::default();
     let mut driver = Driver::new(Sum::default(), Duration::from_millis(100));
+
     for (line, (what, expected)) in script.iter().enumerate() {
         let outcome = match *what {
             Do::Add(token, n) => driver.step(&mut log, now, Token(token), Request::Add(n)),
@@ -158,6 +159,7 @@ fn check(script: &[(Do, &str)]) {
                 driver.tick(&mut log, now)
             }
         };
+
         let answers = outcome.answers.iter().map(|answer| match &answer.reply {
             Ok(total) => format!("{}:{total}", answer.token.0),
             Err(Error(refusal)) => format!("{}:{refusal:?}", answer.token.0),

@@ -181,6 +181,7 @@ impl ClassicGroup {
         self.instances.clear();
         self.supported.clear();
         self.awaiting_join = 0;
+
         for restored in record.members {
             let member = match known.remove(&restored.member_id) {
                 Some(member) => member.restored(&restored, protocol.as_ref()),
@@ -193,6 +194,7 @@ impl ClassicGroup {
             self.take_out(&restored.member_id);
             self.insert(restored.member_id, member);
         }
+
         self.state = if self.members.is_empty() {
             State::Empty
         } else {
@@ -202,6 +204,7 @@ impl ClassicGroup {
         self.generation = record.generation;
         self.protocol_type = Some(record.protocol_type).filter(|text| !text.is_empty());
         self.protocol = protocol;
+
         let first = || self.members.keys().next().cloned();
         self.leader = record
             .leader
@@ -280,6 +283,7 @@ impl ClassicGroup {
         {
             self.instances.remove(instance_id);
         }
+
         for protocol in &member.protocols {
             if let Some(count) = self.supported.get_mut(&protocol.name) {
                 *count -= 1;
@@ -288,6 +292,7 @@ impl ClassicGroup {
                 }
             }
         }
+
         self.awaiting_join -= usize::from(member.awaiting_join.is_some());
         Some(member)
     }
@@ -440,6 +445,7 @@ impl ClassicGroup {
                 .find(|name| is_candidate(name));
             *votes.entry(vote?).or_default() += 1;
         }
+
         let most = votes.values().copied().max()?;
         let leader = self.members.get(self.leader.as_ref()?)?;
         let preferred = leader.protocols.iter().map(|protocol| &protocol.name);
@@ -597,6 +603,7 @@ impl ClassicGroup {
             assert!(member.awaiting_join.is_none() || self.state == State::PreparingRebalance);
             assert!(member.awaiting_sync.is_none() || self.state == State::CompletingRebalance);
         }
+
         assert_eq!(
             self.join_timer.is_some(),
             self.state == State::PreparingRebalance

@@ -219,6 +219,7 @@ fn topic_hash(name: &str, id: TopicId, racks: &[Vec<Text>]) -> i64 {
     bytes.extend([high, low].into_iter().flat_map(u64::to_le_bytes));
     put_text(&mut bytes, name);
     put_count(&mut bytes, racks.len());
+
     for (partition, racks) in racks.iter().enumerate() {
         put_count(&mut bytes, partition);
         for rack in racks {

@@ -201,6 +201,7 @@ impl Members for ConsumerGroup {
         if commit.needs_no_member(self) {
             return Ok(());
         }
+
         let member = self.member(&commit.member_id.clone().unwrap_or_default())?;
         let mut partitions = commit.topics.iter().flat_map(|topic| {
             topic
@@ -214,6 +215,7 @@ impl Members for ConsumerGroup {
                 .held_since(partition)
                 .is_some_and(|epoch| epoch <= sent)
         };
+
         if sent == member.progress.epoch
             || (sent < member.progress.epoch && partitions.all(was_held))
         {
@@ -285,6 +287,7 @@ impl Index {
             .assignor
             .iter()
             .for_each(|assignor| count(&mut self.assignors, assignor));
+
         for protocol in profile
             .classic
             .iter()

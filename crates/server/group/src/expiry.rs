@@ -56,6 +56,7 @@ impl Groups {
         let mut offsets = 0;
         let mut groups = 0;
         let mut unrecorded = Vec::new();
+
         for (group_id, group) in self.by_id.range((from, Bound::Unbounded)) {
             let room = MAX_TOMBSTONES.saturating_sub(turn.out.records.len());
             let expired = group.expired(turn, room);
@@ -65,10 +66,12 @@ impl Groups {
                     .records
                     .push(records::offset_tombstone(group_id, topic, *partition));
             }
+
             if expired.len() >= room {
                 self.expiry.resume_at = Some(group_id.clone());
                 break;
             }
+
             if group.is_obsolete_without(expired.len()) {
                 if group.recorded {
                     groups += 1;
@@ -78,6 +81,7 @@ impl Groups {
                 }
             }
         }
+
         for group_id in unrecorded {
             self.by_id.remove(&group_id);
         }
@@ -85,6 +89,7 @@ impl Groups {
             turn.notify(Notice::Expired { offsets, groups });
             *turn.undo = Undo::Expire;
         }
+
         let again = self.expiry.resume_at.as_ref().map(|_| PAUSE);
         self.search_after(
             turn,
@@ -124,6 +129,7 @@ impl Groups {
                 }
             }
         }
+
         if !self.expiry.deleted_offsets.is_empty() {
             turn.set_timer(Duration::ZERO, Timer::Forget);
         }
@@ -146,6 +152,7 @@ impl Groups {
                 ));
                 deleted_offsets.push(next);
             }
+
             if deleted_offsets.len() >= MAX_TOMBSTONES {
                 turn.set_timer(PAUSE, Timer::Forget);
                 break;

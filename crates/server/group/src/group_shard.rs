@@ -82,6 +82,7 @@ impl GroupShard {
             undo,
             ..
         } = self;
+
         let mut staged = None;
         act(
             groups,
@@ -157,6 +158,7 @@ impl Coordinator for GroupShard {
             self.held_until = Some(now.instant + HOLD);
             return Transition::default();
         }
+
         let (_, timer) = self.timers.pop_due(now.instant).expect("a timer is due");
         self.turn(now, |groups, turn| match timer {
             Timer::Session(group_id, member_id) => {

@@ -141,6 +141,7 @@ impl Groups {
                 Group::new(group_id, Some(turn.now.unix_ms)),
             );
         }
+
         let group = self
             .by_id
             .get_mut(&join.group_id)
@@ -224,6 +225,7 @@ impl Groups {
         if let Some(consumer) = self.kind_mut::<ConsumerGroup>(&leave.group_id) {
             return Ok(consumer.classic_leave(turn, leave));
         }
+
         let Some(classic) = self.classic_mut(&leave.group_id) else {
             let unknown = leave.members.iter().map(|leaving| LeaveResult {
                 member_id: leaving.member_id.clone(),
@@ -234,6 +236,7 @@ impl Groups {
             });
             return Ok(unknown.collect());
         };
+
         let left = classic.leave(turn, leave);
         self.drop_unformed(&leave.group_id);
         Ok(left)
@@ -303,6 +306,7 @@ impl Groups {
                 }
                 of_topic.push((*partition, Ok(())));
             }
+
             results.push(TopicResult {
                 name: topic.clone(),
                 id: TopicId::NONE,
@@ -465,6 +469,7 @@ impl Groups {
         if let Some(share) = group.membership.get::<crate::share::ShareGroup>() {
             self.removed_share_epoch = self.removed_share_epoch.max(share.epoch());
         }
+
         if !group.offsets.is_empty() {
             // The log says that the members are gone; it says nothing about these.
             let group_id = group_id.detached();

@@ -265,6 +265,7 @@ impl Groups {
                     turn.out.records.push(records::group_tombstone(group_id));
                 }
             }
+
             let group_id = group_id.detached();
             let mut members = K::new(group_id.clone());
             let result = handle(&mut members, turn)?;

@@ -288,6 +288,7 @@ fn commit_topic(turn: &mut Turn<'_>, commit: &Commit, topic: &CommitTopic) -> To
         }
         results.push((committed.partition, result));
     }
+
     TopicResult {
         name: topic.name.clone(),
         id: topic.id,

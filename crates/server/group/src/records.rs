@@ -165,6 +165,7 @@ pub fn group_metadata(group_id: &GroupId, value: &GroupMetadata) -> CoordinatorR
             subscription: member.subscription.clone(),
             assignment: member.assignment.clone(),
         });
+
     let message = GroupMetadataValue {
         protocol_type: value.protocol_type.clone(),
         generation: value.generation.0,

@@ -72,6 +72,7 @@ impl Groups {
                 offset,
                 commit_ms,
             } = checked;
+
             // A new record would also outrank the offset of an open transaction.
             let stored = group
                 .offsets

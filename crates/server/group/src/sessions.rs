@@ -133,6 +133,7 @@ impl Turn<'_> {
                 .or_default(),
         };
         change(deadlines);
+
         let timer = || Timer::Member(group_id.detached(), member_id.detached());
         match deadlines.next() {
             Some(next) if deadlines.timer_at.is_none_or(|at| at > next) => {
@@ -163,6 +164,7 @@ impl Groups {
             deadlines.timer_at = None;
             due = deadlines.take_due(now);
         });
+
         let (Some(timeout), Some(members)) = (due, self.modern_mut(group_id)) else {
             return;
         };

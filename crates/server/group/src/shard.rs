@@ -103,6 +103,7 @@ fn narrow(transition: TransitionOf<GroupShard>) -> TransitionOf<Shard> {
         },
         other => unreachable!("there are only classic groups, but one answered {other:?}"),
     };
+
     let notice = |effect| match effect {
         Effect::Notice(notice) => notice,
         other => unreachable!("there are only classic groups, but one asked for {other:?}"),

@@ -128,6 +128,7 @@ impl StreamsGroup {
             target,
             ..
         } = &self.stored;
+
         let layout =
             |topology| CachedLayout::refresh(self.soft.layout.as_ref(), topology, cluster).layout;
         let describe = |(id, member): (&MemberId, &Member)| {
@@ -188,6 +189,7 @@ impl StreamsGroup {
                 .shutdown_requested_by
                 .get_or_insert_with(|| request.member_id.detached());
         }
+
         if request.member_epoch == STATIC_LEAVE_EPOCH {
             let mut current = member.current.clone();
             current.epoch = STATIC_LEAVE_EPOCH;
@@ -206,6 +208,7 @@ impl StreamsGroup {
         } else {
             self.remove(turn, &request.member_id);
         }
+
         Ok(HeartbeatReply {
             member_epoch: request.member_epoch,
             ..HeartbeatReply::default()
@@ -226,6 +229,7 @@ impl StreamsGroup {
         if self.stored.members.len() == 1 {
             writer.target_epoch(epoch, 0);
         }
+
         if self
             .stored
             .members
@@ -340,6 +344,7 @@ impl Members for StreamsGroup {
         if commit.needs_no_member(self) {
             return Ok(());
         }
+
         let member = self.member(commit.member_id.as_ref())?;
         let current = member.current.epoch;
         let has_run_all = || {
@@ -350,6 +355,7 @@ impl Members for StreamsGroup {
                     .all(|offset| self.has_run_since(member, &topic.name, offset.partition, sent))
             })
         };
+
         if sent == current || (sent < current && has_run_all()) {
             Ok(())
         } else {
@@ -397,12 +403,14 @@ impl Members for StreamsGroup {
             self.soft.reports.remove(member_id);
             return;
         };
+
         let is_late = match timeout {
             Timeout::Session => true,
             Timeout::Rebalance { epoch } => {
                 (current.state, current.epoch) == (MemberState::Unrevoked, epoch)
             }
         };
+
         if is_late {
             self.remove(turn, member_id);
             turn.notify(Notice::MemberExpired {

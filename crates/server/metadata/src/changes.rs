@@ -106,6 +106,7 @@ impl Changes {
             brokers: differences(&before.brokers, &after.brokers),
             ..Self::default()
         };
+
         for change in differences(&before.topics, &after.topics) {
             changes.add_topic(&change);
         }
@@ -135,6 +136,7 @@ impl Changes {
             }
             Change::Updated { before, after } => (&before.partitions, after),
         };
+
         for item in before.diff(&topic.partitions) {
             let (index, before, partition) = match item {
                 DiffItem::Add(index, partition) => (index, None, partition),
@@ -145,6 +147,7 @@ impl Changes {
                 // Kafka has no way to take a partition off a topic that stays.
                 DiffItem::Remove(..) => continue,
             };
+
             let update = PartitionUpdate {
                 topic: topic.clone(),
                 index: *index,

@@ -209,11 +209,13 @@ impl Partition {
         if let Some(replicas) = &change.replicas {
             next.replicas = nodes(replicas);
         }
+
         next.directories = match &change.directories {
             Some(directories) => directories_for(&next.replicas, directories)?,
             None if next.directories.len() == next.replicas.len() => next.directories,
             None => directories_for(&next.replicas, &[])?,
         };
+
         let replace = |list: &mut Vec<NodeId>, new: &Option<Vec<i32>>| {
             if let Some(new) = new {
                 *list = nodes(new);
@@ -231,6 +233,7 @@ impl Partition {
             next.leader = leader(change.leader);
             next.leader_epoch = LeaderEpoch(self.leader_epoch.0.saturating_add(1));
         }
+
         if change.leader_recovery_state != NO_RECOVERY_STATE_CHANGE {
             next.leader_recovery_state = recovery_state(change.leader_recovery_state)?;
         }

@@ -73,12 +73,14 @@ pub fn write_voters_on(
             },
         )
     });
+
     let nodes: BTreeMap<VoterKey, Voter> = nodes.collect_map();
     let membership =
         Membership::new(vec![keys], nodes).map_err(|error| invalid(error.to_string()))?;
     let contents = snapshot::encode_kafkas(now_ms, Some(&membership), &[])?;
     let dir = dir.join(LOG_DIR);
     disk::make_folder(fs, &dir)?;
+
     let path = SnapshotId {
         end_offset: Offset::ZERO,
         epoch: LeaderEpoch(0),

@@ -236,6 +236,7 @@ impl Controller {
                 }
                 Ok(decision)
             };
+
             // Nobody waits for the answer.
             proposal(decide).0
         };
@@ -253,12 +254,15 @@ impl Controller {
                 return;
             }
         };
+
         let now = Instant::now().into_std();
         self.sessions.enter_epoch_of(&image, now);
+
         // The first image of an epoch may come before this node knows that it leads.
         if self.elections.wake_at().is_none() {
             self.elections.start(now);
         }
+
         let mut speculative =
             MetadataImage::clone(&image).with_election_defaults(self.election_defaults);
         let mut records = Vec::new();
@@ -271,10 +275,12 @@ impl Controller {
             else {
                 continue;
             };
+
             if let Err(shortage) = room.take(&decided) {
                 answer(Err(self.refusal(&shortage)()));
                 continue;
             }
+
             match speculative.apply_all(&decided) {
                 Ok(()) => {
                     records.append(&mut decided);
@@ -286,12 +292,14 @@ impl Controller {
                 }
             }
         }
+
         if records.is_empty() {
             answers
                 .into_iter()
                 .for_each(|answer| answer(Ok(image.last_offset())));
             return;
         }
+
         let proposed = self.propose(&records, term).await;
         for answer in answers {
             answer(match &proposed {
@@ -340,6 +348,7 @@ impl Controller {
             .make_room(bytes + HEADER_LEN as u64, may_use_reserve)
             .await;
         room.map_err(|shortage| self.refusal(&shortage))?;
+
         let batch = MetadataBatch {
             timestamp_ms: now_ms(),
             records,
@@ -356,6 +365,7 @@ impl Controller {
         if written.is_err() {
             return Err(Box::new(|| Error::Stopped));
         }
+
         let response = tokio::select! {
             biased;
             response = response => response,

@@ -54,6 +54,7 @@ impl Quorum {
         if former_voters.is_none() && has_followed(self.log().last_log_id()) {
             return false;
         }
+
         let candidate = request.vote.leader_id.voted_for;
         let membership = self
             .raft()
@@ -74,6 +75,7 @@ impl Quorum {
                 .filter_map(|key| Some((key, membership.get_node(&key)?)))
                 .collect(),
         };
+
         let others = voters
             .iter()
             .filter(|(key, _)| *key != self.key() && *key != candidate)
@@ -107,6 +109,7 @@ impl Quorum {
             let has_all = |metrics: &RaftMetrics<Metadata>| {
                 last.is_some_and(|last| metrics.last_applied >= last)
             };
+
             match self
                 .raft()
                 .wait(Some(self.timers().lease))
@@ -128,6 +131,7 @@ impl Quorum {
         if let Some((_, last_entry)) = known.filter(|(at, _)| at.elapsed() < max_age) {
             return last_entry;
         }
+
         let quorum = self.clone();
         let voter = voter.clone();
         let asking = tokio::spawn(async move {

@@ -143,6 +143,7 @@ pub(crate) fn append_voters(
             value.put_varint(u32::try_from(learners.len()).map_err(invalid)?);
             value.put_slice(&learners);
         }
+
         let key = ControlType::KraftVoters.to_key();
         let record = NewRecord {
             timestamp: now_ms,
@@ -214,6 +215,7 @@ fn control_payload(records: &Records) -> io::Result<EntryPayload> {
             }
         }
     }
+
     Membership::new(configs, nodes)
         .map(EntryPayload::Membership)
         .map_err(|error| invalid(error.to_string()))

@@ -96,6 +96,7 @@ mod tests {
             flushed.set(Offset(offset));
             assert_eq!(read(&*fs, dir.path()).unwrap(), Some(Offset(offset)));
         }
+
         let whole = format(Offset(57)).into_bytes();
         for byte in 0..whole.len() {
             for bit in 0..8 {

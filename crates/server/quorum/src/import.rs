@@ -45,6 +45,7 @@ fn asides(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
     if !files::is_folder(fs, parent)? {
         return Ok(Vec::new());
     }
+
     let mut found = Vec::new();
     for folder in fs.list(parent)? {
         let number = match folder
@@ -60,6 +61,7 @@ fn asides(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
         };
         found.extend(number.map(|number| (number, parent.join(&folder.name))));
     }
+
     found.cold_sort();
     Ok(found)
 }
@@ -155,6 +157,7 @@ pub(crate) fn read(
         epoch,
         ..
     } = reading;
+
     let has_others = voters.iter().any(|voter| voter.id != key.id);
     let is_new = next_offset == Offset::ZERO && voters.contains(&key);
     if has_others && !is_new {
@@ -168,6 +171,7 @@ pub(crate) fn read(
             voters,
         });
     }
+
     let records = image.to_records();
     if !records.is_empty() {
         tracing::info!(
@@ -177,6 +181,7 @@ pub(crate) fn read(
             "metadata of Apache Kafka read"
         );
     }
+
     let first_voters = is_new.then(|| {
         nodes
             .into_iter()
@@ -257,6 +262,7 @@ fn read_all(fs: &dyn FileSystem, dir: &Path, is_clean: bool) -> io::Result<ReadP
         next_offset = snapshot.id.end_offset;
         reading.epoch = Some(snapshot.id.epoch);
     }
+
     let flushed = flushed_offset::read(fs, dir)?;
     let known = LogHints {
         start: next_offset,
@@ -272,11 +278,13 @@ fn read_all(fs: &dyn FileSystem, dir: &Path, is_clean: bool) -> io::Result<ReadP
         }
         Ok(())
     })?;
+
     if next_offset == Offset::ZERO && lacks_snapshot {
         return Err(invalid(
             "no checkpoint of the metadata log is whole, and the log has nothing else",
         ));
     }
+
     reading.next_offset = next_offset;
     Ok(reading)
 }
@@ -309,6 +317,7 @@ impl ReadProgress {
                 }
                 continue;
             }
+
             let value = records.share(record.map_err(invalid)?.value.unwrap_or_default());
             for record in self
                 .transaction

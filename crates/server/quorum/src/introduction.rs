@@ -84,6 +84,7 @@ pub(crate) async fn voters_at(
             connection.request(&cluster).await?,
         ))
     };
+
     match responses.await {
         Ok((described, controllers)) if *controllers.cluster_id == *cluster_id => {
             voters(&described, &controllers)

@@ -31,6 +31,7 @@ impl Quorum {
                 false
             }
         };
+
         if !has_kraft_version && can_write().await {
             self.write_kraft_version().await?;
         }
@@ -38,6 +39,7 @@ impl Quorum {
         let endpoints = &self.config().endpoints;
         let membership = self.stored_membership();
         let membership = membership.membership();
+
         // Where there are others, they must be told, too (`voters`).
         let is_known = membership
             .get_node(&key)

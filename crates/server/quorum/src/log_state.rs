@@ -203,6 +203,7 @@ impl State {
         {
             (self.segment_begun_ms, self.segment_is_in_snapshot) = (now_ms, false);
         }
+
         let segment = self
             .segments
             .back_mut()
@@ -249,6 +250,7 @@ impl State {
         let Some(first_dropped) = self.places.get(keep).copied() else {
             return (Vec::new(), None);
         };
+
         let dropped = self.places.len() - keep;
         self.bytes -= self
             .places
@@ -258,6 +260,7 @@ impl State {
         for _ in 0..dropped.min(self.cache.len()) {
             self.cache_bytes -= self.cache.pop_back().map_or(0, |(_, size)| size);
         }
+
         self.next_offset = first_dropped.base_offset;
         self.flushed = self.flushed.min(next_index);
         let mut removed = Vec::new();
@@ -268,6 +271,7 @@ impl State {
         {
             removed.extend(self.segments.pop_back().map(|segment| segment.base_offset));
         }
+
         removed.reverse();
         let last = self
             .segments
@@ -299,6 +303,7 @@ impl State {
         while self.cache.len() > self.places.len() {
             self.cache_bytes -= self.cache.pop_front().map_or(0, |(_, size)| size);
         }
+
         self.last_purged = Some(id);
         if let Some(installed) = self
             .installed
@@ -316,6 +321,7 @@ impl State {
                     .collect(),
             );
         }
+
         self.look_at_last_segment();
         let mut removed = Vec::new();
         while self
@@ -365,6 +371,7 @@ mod tests {
         for (term, records) in [(1, 2), (1, 1), (4, 3)] {
             push(&mut state, term, records);
         }
+
         let indexes = (0..7)
             .map(|offset| state.index_at(Offset(offset)))
             .collect::<Vec<_>>();
@@ -372,6 +379,7 @@ mod tests {
             indexes,
             [Some(0), Some(0), Some(1), Some(2), Some(2), Some(2), None]
         );
+
         let end_of =
             |state: &State, epoch| state.end_of_epoch(epoch).map(|(epoch, end)| (epoch, end.0));
         let ends = [0, 1, 3, 4, 9].map(|epoch| end_of(&state, epoch));
@@ -430,6 +438,7 @@ mod tests {
             state.flushed = index + 1;
             state.shrink_cache();
         }
+
         assert!(
             state.cache.len() <= CACHE_BYTES / ENTRY_OVERHEAD,
             "{}",

@@ -117,6 +117,7 @@ impl RecoveredLog {
         };
         state.flushed = state.next_index();
         state.look_at_last_segment();
+
         if let (Some(vote), Some(last)) = (state.vote, state.last_log_id())
             && vote.leader_id.term < last.leader_id.term
         {
@@ -129,6 +130,7 @@ impl RecoveredLog {
             );
             return Err(invalid(text));
         }
+
         recovered.is_torn = log.is_torn;
         Ok(recovered)
     }
@@ -159,15 +161,18 @@ impl RecoveredLog {
         if found.position == 0 {
             state.segment_begun_ms = header.base_timestamp;
         }
+
         if header.next_offset() <= start {
             self.end_in_snapshot = Some((header.next_offset(), header.partition_leader_epoch));
             return Ok(());
         }
+
         // A file that the snapshot reaches into has the snapshot's last batch, or it tells another story.
         self.is_superseded |= found.segment < start && self.end_in_snapshot != end_of_snapshot;
         if self.is_superseded && found.segment != start {
             return Ok(());
         }
+
         let is_older =
             end_of_snapshot.is_some_and(|(_, epoch)| header.partition_leader_epoch < epoch);
         if self.is_superseded || is_older {
@@ -177,6 +182,7 @@ impl RecoveredLog {
             );
             return Err(invalid(text));
         }
+
         if header.base_offset != state.next_offset {
             let base_offset = header.base_offset;
             let expected = state.next_offset;
@@ -186,6 +192,7 @@ impl RecoveredLog {
             );
             return Err(invalid(text));
         }
+
         let index = state.next_index();
         let entry = entry::decode(&found.batch, index)?;
         match &entry.payload {
@@ -203,6 +210,7 @@ impl RecoveredLog {
             }
             _ => {}
         }
+
         let place = EntryLocation {
             term: entry.log_id.leader_id.term,
             base_offset: header.base_offset,
@@ -300,11 +308,13 @@ impl LogStore {
             is_superseded,
             ..
         } = recovered;
+
         if let Some(last) = state.segments.back().filter(|_| is_torn) {
             let path = segments::path(&dir, last.base_offset);
             tracing::warn!(path = %path.display(), from = last.size, "a crash tore the last write to the metadata log; it is cut off");
             segments::truncate(&*host.files, &path, last.size)?;
         }
+
         state.keep_from = keep_from;
         sync_what_was_read(&*host.files, &dir, &state)?;
         let mut flushed = flushed_offset::FlushedOffset::new(host.files.clone(), &dir);
@@ -312,11 +322,13 @@ impl LogStore {
         if is_superseded || state.next_offset == Offset::ZERO {
             flushed.sync();
         }
+
         if is_superseded {
             tracing::info!(dir = %dir.display(), "the metadata log goes on behind a snapshot of another controller");
             let files = state.segments.drain(..).map(|segment| segment.base_offset);
             segments::remove_last(&*host.files, &dir, &files.collect::<Vec<_>>())?;
         }
+
         host.files.sync_folder(&dir)?;
         let state = Arc::new(Mutex::new(state));
         let on_flushed = {
@@ -327,6 +339,7 @@ impl LogStore {
                 state.shrink_cache();
             })
         };
+
         let is_stopping = Arc::new(AtomicBool::new(false));
         let writer = Writer {
             fs: host.files.clone(),
@@ -335,6 +348,7 @@ impl LogStore {
             on_flushed,
             is_stopping: is_stopping.clone(),
         };
+
         let writer = Mutex::new(Some(writer::spawn(&host.threads, writer)?));
         Ok(Self(Arc::new(Inner {
             host: host.clone(),
@@ -417,6 +431,7 @@ impl LogStore {
             if size > max_bytes && !batches.is_empty() {
                 break;
             }
+
             // What is committed may still be on its way to this disk, but it is in memory as long.
             batches.push(match cached {
                 Some(entry) => entry::encode(&entry, place.base_offset, leader, now_ms())?,
@@ -494,6 +509,7 @@ impl LogStore {
                 state.wants_segment(bytes, self.0.roll_at, now_ms()),
             )
         };
+
         let ask = |segment, position| async move {
             let room = Reservation {
                 segment,
@@ -506,6 +522,7 @@ impl LogStore {
                 _ => Ok(()),
             }
         };
+
         if is_due {
             match (ask(next_offset, 0).await, last) {
                 (Err(_), Some(_)) => {}
@@ -516,6 +533,7 @@ impl LogStore {
                 }
             }
         }
+
         let last = last.expect("the next segment is due where there is none");
         ask(last.base_offset, last.size).await?;
         self.choose_segment(next_offset, false);
@@ -595,6 +613,7 @@ impl RaftLogReader<Metadata> for LogStore {
             Bound::Unbounded => u64::MAX,
         };
         let mut entries = Vec::new();
+
         for index in start.max(first)..end.min(next) {
             let entry = loop {
                 match self.entry(index) {
@@ -662,8 +681,10 @@ impl RaftLogStorage<Metadata> for LogStore {
                 batch,
             });
         }
+
         let last_index = state.next_index().saturating_sub(1);
         let next_offset = state.next_offset;
+
         // Sent under the lock, so that the writer sees appends in the order of their places.
         self.send(Command::Append(Append {
             writes,

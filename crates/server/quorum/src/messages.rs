@@ -170,6 +170,7 @@ pub(crate) fn encode(
     bytes.put_i16(VERSION);
     bytes.put_string(&to.cluster_id, true).map_err(invalid)?;
     put_key(&mut bytes, to.voter);
+
     let mut last_sent = None;
     match message {
         Message::Vote(request) => {
@@ -252,6 +253,7 @@ pub(crate) fn decode(bytes: Bytes) -> io::Result<(Recipient, Message)> {
             "a message between controllers has version {version}, expected {VERSION}"
         )));
     }
+
     let recipient = read_recipient(reader).map_err(invalid)?;
     let message = match reader.read_i8().map_err(invalid)? {
         VOTE => Message::Vote(read_vote_request(reader).map_err(invalid)?),
@@ -298,6 +300,7 @@ fn read_append(reader: &mut Reader) -> io::Result<AppendEntriesRequest<Metadata>
         batch.verify_crc().map_err(invalid)?;
         entries.push(entry::decode(&batch, index)?);
     }
+
     Ok(AppendEntriesRequest {
         vote,
         prev_log_id,
@@ -479,6 +482,7 @@ mod tests {
             port: 65_535,
         };
         let transfer = TransferLeaderRequest::new(Vote::new_committed(3, key(1)), key(2), None);
+
         for message in [
             Message::Vote(vote.clone()),
             Message::PreVote(vote),

@@ -283,6 +283,7 @@ impl Peer {
                 .get(&self.recipient.voter)
                 .cloned();
             let endpoints = newest.as_ref().unwrap_or(&self.endpoints);
+
             // openraft gives up on votes and heartbeats by itself. For the rest, its times are too short for a slow link.
             let limit = match purpose {
                 MessagePurpose::Election => option.hard_ttl(),
@@ -298,6 +299,7 @@ impl Peer {
                 .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
             Ok((messages::decode_answer(answer)?, last_sent))
         };
+
         let answered: io::Result<_> = ask.await;
         self.lost
             .note(self.recipient.voter, answered.as_ref().err());
@@ -463,6 +465,7 @@ impl Quorum {
         if let Some(vote) = message.vote() {
             self.stop_for_other_quorum(&recipient, vote.leader_id.voted_for);
         }
+
         self.check_recipient(&recipient)?;
         self.check_sender(&message)?;
         let raft = self.raft();
@@ -478,6 +481,7 @@ impl Quorum {
             }
             _ => false,
         };
+
         let answer = match message {
             _ if is_refused => without_vote(),
             Message::LastEntry => without_vote(),

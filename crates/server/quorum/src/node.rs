@@ -173,6 +173,7 @@ impl Quorum {
         } = folder;
         config.directory_id = key.directory;
         identity::record(&config, &log)?;
+
         let dir = log.dir().to_owned();
         // Else nobody would be elected, for want of a place to write it down.
         log.make_room(START_BYTES, true)
@@ -181,6 +182,7 @@ impl Quorum {
                 path: dir.clone(),
                 source,
             })?;
+
         let snapshot_end = snapshot
             .as_ref()
             .map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
@@ -194,6 +196,7 @@ impl Quorum {
             network: config.network.clone(),
             request_timeout: timers.request,
         };
+
         let raft = Raft::new(key, raft_config, network.clone(), log.clone(), machine)
             .await
             .map_err(fatal)?;
@@ -207,11 +210,13 @@ impl Quorum {
             Some(known) => other_quorum::exists(&config, known).await?,
             None => false,
         };
+
         if is_too_late {
             tracing::warn!(
                 "the folder is formatted with --standalone, but the cluster has a quorum already; this controller joins it"
             );
         }
+
         config.joins &= is_new && (voters.is_none() || is_too_late);
         if config.joins && former_voters.is_none() {
             tracing::info!(voter = %key, "this controller has no vote until it is added to the voters (kafka-metadata-quorum add-controller)");
@@ -231,6 +236,7 @@ impl Quorum {
                 .await;
             initialized.map_err(|error| Error::Raft(error.to_string()))?;
         }
+
         let parts = Parts {
             key,
             raft,
@@ -242,6 +248,7 @@ impl Quorum {
             has_kraft_version,
             snapshot_end,
         };
+
         let found = u64::from(former_voters.is_some());
         let quorum = Self::run(parts, config, LastEntries::new(former_voters));
         quorum.set_log_damage(LogDamage {
@@ -294,6 +301,7 @@ impl Quorum {
             log,
             ..
         } = &*self.0;
+
         if !config.joins {
             // Raft tells what the log says of the voters a moment after it has begun.
             let has_voters = |metrics: &RaftMetrics<Metadata>| {
@@ -310,6 +318,7 @@ impl Quorum {
                     .await,
             );
         }
+
         let membership = self.stored_membership();
         let is_alone = !config.joins && is_sole_voter(membership.membership(), key);
         let deadline = Instant::now()
@@ -323,6 +332,7 @@ impl Quorum {
         } else {
             REPORT_EVERY
         };
+
         loop {
             self.check_is_only_run().await?;
             match self.lead(timeout).await {
@@ -335,11 +345,13 @@ impl Quorum {
                 }
                 led => led?,
             }
+
             match self.write_first().await {
                 // Another leader does it.
                 Err(Error::NotLeader { .. } | Error::Unknown) => {}
                 written => written?,
             }
+
             let has_features = |image: &Arc<MetadataImage>| image.features().next().is_some();
             let mut images = self.images();
             if let Ok(Ok(_)) =
@@ -347,10 +359,12 @@ impl Quorum {
             {
                 break;
             }
+
             if Instant::now() >= deadline {
                 return Err(Error::NoLeader);
             }
         }
+
         self.wait_for_whole_log().await?;
         let fs = &*config.host.files;
         if let Some(aside) = import::unnumbered_aside(fs, log.dir())? {
@@ -387,6 +401,7 @@ impl Quorum {
         if !self.is_leader() {
             return Ok(());
         }
+
         self.tell_kafka(self.0.has_kraft_version).await?;
         if self.image().features().next().is_none() {
             let records = match first {
@@ -413,6 +428,7 @@ impl Quorum {
             has_kraft_version,
             snapshot_end,
         } = parts;
+
         let (proposals, receiver) = mpsc::channel(MAX_QUEUED_PROPOSALS);
         let sessions = Sessions::new(config.broker_session_timeout);
         let controller = Controller {
@@ -430,6 +446,7 @@ impl Quorum {
             epoch: LeaderEpoch::NONE,
         };
         tokio::spawn(controller.run());
+
         let turn = Arc::new(Mutex::new(()));
         let snapshots = Snapshots {
             raft: raft.clone(),
@@ -443,6 +460,7 @@ impl Quorum {
             after_bytes: config.snapshot_after_bytes,
             after: config.snapshot_after,
         };
+
         let snapshot_timer = tokio::spawn(timer.run());
         let contact = Arc::new(LeaderContact::default());
         let (leader_view, leader_watch) =
@@ -455,6 +473,7 @@ impl Quorum {
             timers,
             contact: contact.clone(),
         };
+
         let node = Arc::new(Node {
             leader_view,
             leader_watch,
@@ -481,6 +500,7 @@ impl Quorum {
             has_kraft_version,
         });
         tokio::spawn(voters::announce_address(Arc::downgrade(&node)));
+
         if let Some(known) = node
             .config
             .known_controllers
@@ -520,6 +540,7 @@ impl Quorum {
         if !raft.is_leader() && is_sole_voter {
             raft.trigger().elect(false).await.map_err(fatal)?;
         }
+
         let has_leader = |metrics: &RaftMetrics<Metadata>| {
             metrics
                 .current_leader
@@ -656,6 +677,7 @@ impl Quorum {
         if *recipient == own {
             return Ok(());
         }
+
         let Recipient { cluster_id, voter } = recipient;
         if *cluster_id == own.cluster_id && voter.id == key.id {
             return Err(Error::Message(format!(
@@ -665,6 +687,7 @@ impl Quorum {
                 base::TopicId(voter.directory)
             )));
         }
+
         Err(Error::Message(format!(
             "it is for voter {voter} of cluster `{cluster_id}`, and this is voter {key} of cluster `{}`",
             own.cluster_id

@@ -162,6 +162,7 @@ impl Observer {
             search: Search::default(),
         };
         tokio::spawn(run.run());
+
         let observer = Self {
             feed: feed::MetadataFeed::new(image_receiver, leader_receiver, voter_set_receiver),
             progress: progress_receiver,
@@ -243,6 +244,7 @@ pub async fn find_cluster_id_with(
         ..Default::default()
     };
     let mut search = Search::default();
+
     loop {
         let mut last_failure = None;
         for address in &controllers.addresses {
@@ -263,6 +265,7 @@ pub async fn find_cluster_id_with(
                 }
             }
         }
+
         search.goes_on(&controllers.addresses);
         if Instant::now() + RETRY >= deadline {
             return Err(controllers.none_leads(last_failure));

@@ -36,6 +36,7 @@ impl Quorum {
         if !is_for_former_disk {
             return;
         }
+
         let membership = self.stored_membership();
         let membership = membership.membership();
         let is_known = membership.nodes().any(|(node, _)| node.id == sender.id)
@@ -43,6 +44,7 @@ impl Quorum {
                 .image()
                 .controllers()
                 .any(|controller| controller.id == sender.id);
+
         if is_sole_voter(membership, &key)
             && !is_known
             && self.set_stop_cause(StopCause::OtherQuorum(sender.id))

@@ -67,6 +67,7 @@ pub(crate) fn write(
     {
         return overwrite(fs, &path, before.length, contents);
     }
+
     match disk::replace(
         fs,
         &path,
@@ -147,6 +148,7 @@ fn parse(text: &str) -> Result<QuorumState, Invalid> {
     if ![DATA_VERSION, WITHOUT_DIRECTORIES].contains(&version) {
         return Err(Invalid::Version(version));
     }
+
     let id = |key| i32::try_from(number(key)?).map_err(|_| Invalid::Field(key));
     let leader = id("leaderId")?;
     let voted = id("votedId")?;
@@ -157,6 +159,7 @@ fn parse(text: &str) -> Result<QuorumState, Invalid> {
             cluster_id,
         });
     }
+
     let term = u64::try_from(id("leaderEpoch")?).map_err(|_| Invalid::Field("leaderEpoch"))?;
     let directory = state["votedDirectoryId"]
         .as_str()
@@ -232,6 +235,7 @@ mod tests {
             directory: Uuid::from_u128(77),
         };
         let before = Vote::new(9, key);
+
         // As older versions wrote it.
         files::write_file(
             &fs,
@@ -252,6 +256,7 @@ mod tests {
         };
         let text = r#"{"leaderId":-1,"leaderEpoch":2,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAQ","data_version":1,"cluster_id":"c"}"#;
         assert_eq!(format(&Vote::new(2, key), "c").unwrap(), text);
+
         let nobody = r#"{"leaderId":1,"leaderEpoch":2,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}"#;
         assert_eq!(
             parse(nobody).unwrap(),
@@ -260,6 +265,7 @@ mod tests {
                 cluster_id: None
             }
         );
+
         let without_directories = r#"{"clusterId":"","leaderId":1,"leaderEpoch":2,"votedId":1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}"#;
         assert_eq!(
             parse(without_directories).unwrap(),
@@ -268,6 +274,7 @@ mod tests {
                 cluster_id: None
             }
         );
+
         for text in [
             "",
             "{}",

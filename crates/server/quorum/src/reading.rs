@@ -106,6 +106,7 @@ impl Quorum {
                     .to_vec(),
             )
         };
+
         let endpoints = leader.and_then(endpoints);
         QuorumLeader {
             epoch: super::node::epoch_of(metrics.current_term),
@@ -138,6 +139,7 @@ impl Quorum {
                 false => LogPart::Batches(Vec::new()),
             };
             let is_late = Instant::now() >= deadline;
+
             if is_late || part != LogPart::Batches(Vec::new()) {
                 let high_watermark = if committed { end } else { Offset::NONE };
                 return Ok(LogRead {
@@ -146,6 +148,7 @@ impl Quorum {
                     part,
                 });
             }
+
             if let Ok(Err(_)) = timeout_at(deadline, images.changed()).await {
                 return Err(Error::Stopped);
             }
@@ -189,6 +192,7 @@ impl Quorum {
             let Some(left) = found.length.checked_sub(position) else {
                 return Ok(None);
             };
+
             let length = usize::try_from(left).unwrap_or(usize::MAX).min(max_bytes);
             let mut bytes = Vec::new();
             match fs.open(&file, Access::ReadOnly) {
@@ -196,6 +200,7 @@ impl Quorum {
                 Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
                 Err(error) => return Err(error),
             }
+
             Ok(Some(SnapshotBytes {
                 size: found.length,
                 bytes: Bytes::from(bytes),
@@ -247,6 +252,7 @@ pub(crate) fn watch_leader(
                 );
                 known = Some((term, leader));
             }
+
             if membership.replace(now.membership_config.clone()).as_ref()
                 != Some(&now.membership_config)
             {
@@ -254,6 +260,7 @@ pub(crate) fn watch_leader(
                     addresses.note(*key, voter.endpoints.clone());
                 }
             }
+
             let is_present = !absence.borrow_and_update().is_of(term);
             publish(&voter_set, VoterSet::of_stored(&now.membership_config));
             publish(
@@ -328,9 +335,11 @@ fn part(
             epoch: newest.epoch,
         })
     };
+
     if offset < log.log_start_offset() {
         return snapshot();
     }
+
     // Who has nothing yet has nothing that could differ.
     if offset > Offset::ZERO {
         match log.end_of_epoch(last_epoch) {
@@ -341,6 +350,7 @@ fn part(
             Some(_) => {}
         }
     }
+
     log.read(offset, end, max_bytes)
         .map(LogPart::Batches)
         .map_err(failed)

@@ -42,6 +42,7 @@ pub(crate) fn open(
         else {
             return Err(error);
         };
+
         let to = asides(&dir)
             .find(|path| !is_folder(&*fs, path))
             .expect("there is a free name");
@@ -52,10 +53,12 @@ pub(crate) fn open(
         tracing::error!(damage, folder = %to.display(), "the metadata log is damaged and was set aside; the folder can be removed once this controller is ready");
         aside = Some(to);
     }
+
     tracing::warn!(
         "this controller waits for the metadata log from the others; if none of them has it, restore all nodes from a backup"
     );
     config.joins = true;
+
     let voters = aside.as_ref().map(|aside| former_voters(config, aside));
     // A voter that began in `controller.quorum.voters` has no directory in the log.
     let was_static = match aside.zip(voters.as_ref()) {
@@ -129,12 +132,14 @@ fn set_aside(config: &QuorumConfig, dir: &Path, to: &Path) -> io::Result<()> {
     disk::make_folder(fs, dir)?;
     fs.rename(dir, to)?;
     disk::make_folder(fs, dir)?;
+
     let Some(Vote { leader_id, .. }) = vote else {
         return Ok(());
     };
     let mut flushed = FlushedOffset::new(config.host.files.clone(), dir);
     flushed.set(Offset::ZERO);
     flushed.sync();
+
     // Not as committed: a leader without its log must not go on leading.
     quorum_state::write(
         fs,
@@ -164,6 +169,7 @@ fn last_membership(fs: &dyn FileSystem, dir: &Path) -> Option<Membership> {
         .as_ref()
         .map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
     let mut last = snapshot.map(|snapshot| snapshot.meta.last_membership.membership().clone());
+
     for segment in segments::list(fs, dir).ok()? {
         let contents = fs.read(&segments::path(dir, segment)).ok()?.into();
         for batch in segments::whole_batches(&contents, 0)

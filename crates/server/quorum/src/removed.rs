@@ -66,6 +66,7 @@ impl Quorum {
         for controller in &silent {
             tracing::info!(%controller, "nothing more is sent to a controller that has no vote and does not answer");
         }
+
         let forgotten = ChangeMembers::RemoveNodes(silent.clone());
         self.raft()
             .change_membership(forgotten, true)

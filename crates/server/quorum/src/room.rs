@@ -43,6 +43,7 @@ impl SpaceBudget {
         if *free < needed.saturating_add(MIN_FREE_BYTES) {
             return Err(Shortage::Room.into());
         }
+
         *free -= needed;
         Ok(())
     }
@@ -113,6 +114,7 @@ mod tests {
                 "{what}"
             );
         }
+
         // Those that are decided together share what there is.
         let mut room = SpaceBudget::new(Ok(MIN_FREE_BYTES + BYTES_OF_A_LOG));
         let one = [partition];

@@ -42,12 +42,14 @@ impl Quorum {
                 // A truncation or a snapshot can come between the reads of two files.
                 Ok(look().and_then(|_| look()))
             });
+
             let damage = found.await.map_err(failed)?;
             let found = self.log_damage().found + u64::from(damage.is_some());
             self.set_log_damage(LogDamage {
                 found,
                 is_unrepaired: damage.is_some(),
             });
+
             let Some(damage) = damage else {
                 return Ok(false);
             };
@@ -56,6 +58,7 @@ impl Quorum {
                 "the scrubber has found damage in the metadata log; it is written anew from memory"
             );
             log.write_vote_again().await.map_err(failed)?;
+
             let end = log.close_segment();
             let mut images = self.images();
             let applied = async {
@@ -67,6 +70,7 @@ impl Quorum {
             if tokio::time::timeout(COMMIT_TIMEOUT, applied).await != Ok(true) {
                 return Err(Error::NoLeader);
             }
+
             self.snapshot_now().await?;
             self.set_log_damage(LogDamage {
                 found,

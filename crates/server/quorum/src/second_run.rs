@@ -22,6 +22,7 @@ impl Quorum {
         else {
             return Ok(());
         };
+
         let message = Message::Run(self.run_id());
         let asked = self.tell(key, voter, &message);
         match tokio::time::timeout(self.timers().election, asked).await {

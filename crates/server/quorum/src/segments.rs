@@ -73,6 +73,7 @@ pub(crate) fn read(
         ..Log::default()
     };
     let mut epochs = LeaderEpoch::ZERO..=known.last_epoch.unwrap_or(LeaderEpoch(i32::MAX));
+
     for (index, &base_offset) in base_offsets.iter().enumerate() {
         let path = path(dir, base_offset);
         if base_offset > log.next_offset {
@@ -83,6 +84,7 @@ pub(crate) fn read(
             );
             return Err(invalid(text));
         }
+
         let next_segment = base_offsets.get(index + 1).copied();
         let contents = Bytes::from(fs.read(&path)?);
         let length = contents.len() as u64;
@@ -96,12 +98,14 @@ pub(crate) fn read(
         if scan.valid == length {
             continue;
         }
+
         // Where the part that is not missed ends, if the file goes no further.
         let ends_at = next_segment.or(known.flushed);
         if scan.next_offset < known.start && ends_at.is_some_and(|end| end <= known.start) {
             tracing::warn!(path = %path.display(), byte = scan.valid, "the metadata log is damaged where a snapshot has all that it said");
             continue;
         }
+
         let may_be_torn = !known.is_clean
             && known
                 .flushed
@@ -115,6 +119,7 @@ pub(crate) fn read(
         }
         return Err(invalid(damaged(&path, &scan)));
     }
+
     match known.flushed {
         Some(flushed) if log.next_offset < flushed => {
             Err(invalid(lacks_its_end(dir, &log, flushed)))
@@ -197,6 +202,7 @@ fn scan(
             scan.why = fault.expect("a batch that cannot be read has a fault");
             break;
         };
+
         let header = batch.header();
         scan.next_offset = header.next_offset();
         *epochs = header.partition_leader_epoch..=*epochs.end();

@@ -58,6 +58,7 @@ pub(crate) fn encode(snapshot: &Snapshot) -> io::Result<Bytes> {
     put_raft(&mut raft, snapshot)?;
     let mut fields = vec![(RAFT_TAG, Bytes::from(raft))];
     let membership = snapshot.meta.last_membership.membership();
+
     // Kafka takes no record of voters at level 0 of `kraft.version`.
     let is_static =
         snapshot.meta.last_membership.log_id().is_none() && membership.voter_ids().next().is_some();
@@ -68,6 +69,7 @@ pub(crate) fn encode(snapshot: &Snapshot) -> io::Result<Bytes> {
             record.to_bytes(entry::VOTERS_VERSION).map_err(invalid)?,
         ));
     }
+
     fields.extend(elections_field(&snapshot.image));
     let header = header_value(now_ms, &fields)?;
     let voters = Some(membership).filter(|_| !is_static);
@@ -105,6 +107,7 @@ fn encode_file(
         ControlType::SnapshotHeader,
         header_value,
     )?;
+
     if let Some(voters) = voters {
         append_control(
             &mut header,
@@ -114,6 +117,7 @@ fn encode_file(
         )?;
         entry::append_voters(&mut header, voters, now_ms)?;
     }
+
     file.push(header);
     let mut batch = file.next();
     for record in records {
@@ -129,6 +133,7 @@ fn encode_file(
             batch = file.next();
         }
     }
+
     if !batch.is_empty() {
         file.push(batch);
     }
@@ -267,6 +272,7 @@ pub(crate) fn decode(contents: Bytes) -> io::Result<Snapshot> {
         raft.static_voter
             .map(|record| entry::take_voters(record, &mut reading.nodes)),
     );
+
     let membership = Membership::new(reading.voters, reading.nodes)
         .map_err(|error| invalid(error.to_string()))?;
     let last_membership = StoredMembership::new(raft.membership, membership);
@@ -410,12 +416,14 @@ fn read_header(value: Bytes, elections: &mut Elections) -> Result<Option<RaftSta
             static_voter = Some(VotersRecord::decode(reader, entry::VOTERS_VERSION)?);
             return Ok(true);
         }
+
         if tag == ELECTIONS_TAG {
             while reader.remaining() > 0 {
                 elections.push(read_election(reader)?);
             }
             return Ok(true);
         }
+
         if tag != RAFT_TAG {
             return Ok(false);
         }

@@ -54,6 +54,7 @@ impl Snapshots {
                 keep_from,
             ))
         });
+
         let unwritten = |source| Error::Io {
             path: self.log.dir().to_owned(),
             source,
@@ -61,12 +62,14 @@ impl Snapshots {
         let (saved, keep_from) = saved.await.map_err(unwritten)?;
         tracing::info!(end_offset = %saved.snapshot.image.next_offset(), "took a metadata snapshot");
         self.log.keep_from(keep_from);
+
         let handed_over = self.raft.with_state_machine(|machine| {
             machine.hand_over(saved);
             Box::pin(async {})
         });
         handed_over.await.map_err(fatal)?;
         self.raft.trigger().snapshot().await.map_err(fatal)?;
+
         // What is on its way to another voter stays in the log until that voter has answered, which may take long.
         let purged = |metrics: &RaftMetrics<Metadata>| {
             let is_alone = metrics.membership_config.membership().nodes().count() == 1;
@@ -77,6 +80,7 @@ impl Snapshots {
             };
             metrics.running_state.is_err() || reached >= last_log_id
         };
+
         let metrics = self
             .raft
             .wait(None)
@@ -107,6 +111,7 @@ impl SnapshotTimer {
         };
         let mut due = Instant::now() + after;
         let mut not_before = Instant::now();
+
         loop {
             if let Ok(Err(_)) = timeout_at(due, self.images.changed()).await {
                 return;
@@ -119,10 +124,12 @@ impl SnapshotTimer {
             if !is_full && !is_due {
                 continue;
             }
+
             due = now + after;
             if end == self.last_end {
                 continue;
             }
+
             match self.snapshots.take().await {
                 Ok(()) => self.last_end = end,
                 Err(error @ Error::Io { .. }) => {

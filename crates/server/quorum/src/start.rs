@@ -202,6 +202,7 @@ pub(crate) fn open_empty(config: &QuorumConfig, key: VoterKey) -> Result<OpenedF
             Offset::ZERO,
         )
     };
+
     let log = open().map_err(|source| Error::Io {
         path: dir.clone(),
         source,
@@ -247,6 +248,7 @@ fn continue_at(
             last_membership,
         },
     };
+
     let write = || {
         checkpoints::save(fs, &dir, &snapshot, &snapshot::encode(&snapshot)?)?;
         // In this order: a vote without any entry would be taken for a log that was lost.
@@ -291,6 +293,7 @@ pub(crate) fn examine(
         .and_then(|(snapshot, _)| snapshot.anchor());
     let recovered =
         RecoveredLog::read(fs, dir, anchor, is_clean).map_err(|error| loaded.explain(error))?;
+
     // A crash can come between the first vote and the first entry.
     let had_entries = || {
         Ok::<_, io::Error>(
@@ -315,6 +318,7 @@ fn check_owner(
     let dir = config.dir.join(LOG_DIR);
     let is_of_others =
         membership.is_some_and(|membership| membership.membership().get_node(&key).is_none());
+
     // One that joins has the log from before it was let in, until it has all.
     if is_of_others && !config.joins {
         return Err(Error::AnotherVoter {
@@ -322,6 +326,7 @@ fn check_owner(
             this_node: key.to_string(),
         });
     }
+
     let is_alone = membership.map_or(!config.joins, |membership| {
         is_sole_voter(membership.membership(), &key)
     });
@@ -336,6 +341,7 @@ fn check_owner(
             source: disk::invalid(text),
         });
     }
+
     if let Some(voted_for) = recovered
         .voted_for()
         .filter(|voted_for| is_alone && *voted_for != key)
@@ -350,6 +356,7 @@ fn check_owner(
             source: disk::invalid(text),
         });
     }
+
     match recovered.cluster_id() {
         Some(cluster_id) if cluster_id != config.cluster_id => {
             let text = format!(
@@ -393,6 +400,7 @@ pub(crate) fn first(
         found = Some(imported.records).filter(|records| !records.is_empty());
         (voters, end) = (imported.first_voters, imported.end);
     }
+
     if found.is_none() {
         let unusable = |source| Error::Io {
             path: config.dir.clone(),
@@ -400,6 +408,7 @@ pub(crate) fn first(
         };
         found = bootstrap::read(&*config.host.files, &config.dir).map_err(unusable)?;
     }
+
     let records = match found {
         Some(found) => (config.adopt)(found, config.bootstrap.clone())?,
         None => config.bootstrap.clone(),

@@ -83,6 +83,7 @@ impl StateMachine {
                 Ok(())
             }
         };
+
         let is_metadata = matches!(
             entry.payload,
             EntryPayload::Normal(MetadataBatch {
@@ -90,6 +91,7 @@ impl StateMachine {
                 ..
             })
         );
+
         if !is_metadata || applied.is_err() {
             self.image.skip_control_records(entry::record_count(entry));
         }
@@ -111,6 +113,7 @@ impl StateMachine {
             let record = metadata::record::decode(value.clone()).map_err(|error| refuse(&error))?;
             next.apply(&record).map_err(|error| refuse(&error))?;
         }
+
         debug_assert_eq!(
             breach(&self.image, &next),
             None,

@@ -68,11 +68,13 @@ impl Quorum {
         {
             return Err(Error::DuplicateVoter(voter));
         }
+
         self.settle().await?;
         self.record_static_voter().await?;
         let voter = Voter { endpoints };
         let key = self.running_key(key, &voter).await;
         let raft = self.raft();
+
         // A controller that lost its disk was removed before, and still got the log under its old directory.
         let membership = self.stored_membership();
         let nodes = membership.membership().nodes().map(|(node, _)| *node);
@@ -84,6 +86,7 @@ impl Quorum {
                 .await
                 .map_err(failed)?;
         }
+
         raft.add_learner(key, voter, true).await.map_err(failed)?;
         self.settle().await?;
         let voters = ChangeMembers::AddVoterIds(BTreeSet::from([key]));
@@ -127,10 +130,12 @@ impl Quorum {
                 .map(drop)
                 .map_err(failed);
         }
+
         if voters.len() == 1 {
             return Err(Error::LastVoter(key));
         }
         self.settle().await?;
+
         let removed = ChangeMembers::RemoveVoters(BTreeSet::from([key]));
         self.raft()
             .change_membership(removed, true)
@@ -200,6 +205,7 @@ impl Quorum {
         if known.endpoints == endpoints {
             return Ok(());
         }
+
         self.addresses().note(key, endpoints.clone());
         let moved = ChangeMembers::SetNodes(BTreeMap::from([(key, Voter { endpoints })]));
         self.raft()
@@ -229,6 +235,7 @@ impl Quorum {
             tracing::warn!(voter = %key, ?endpoint, "two controllers have the same id and directory; the second one is ignored");
             return Err(Error::DuplicateVoter(key));
         }
+
         if known.is_none() && self.raft().is_leader() {
             return self.take_back(key, endpoints).await;
         }
@@ -251,6 +258,7 @@ impl Quorum {
         if config.endpoints.is_empty() || membership.nodes().all(|(node, _)| *node == key) {
             return;
         }
+
         if self.raft().is_leader() {
             let endpoints = config.endpoints.clone();
             if let Err(error) = self.move_voter(key, endpoints).await {
@@ -260,6 +268,7 @@ impl Quorum {
                 tracing::debug!(%error, "controllers without a vote are looked after later");
             }
         }
+
         let is_known = membership
             .get_node(&key)
             .is_some_and(|known| known.endpoints == config.endpoints);
@@ -273,6 +282,7 @@ impl Quorum {
                 metrics.current_leader == Some(*other) || self.lost().since(other).is_some();
             *other != key && (is_of_interest || !leads && (tells_all || !is_known))
         };
+
         for (other, voter) in membership.nodes().filter(|(other, _)| is_to_be_told(other)) {
             let told =
                 tokio::time::timeout(self.timers().election, self.tell(*other, voter, &message))
@@ -332,6 +342,7 @@ pub(crate) async fn announce_address(node: Weak<Node>) {
                 return quorum.shutdown().await;
             }
         }
+
         quorum.announce_address(tells_all).await;
         if quorum
             .image()
@@ -341,6 +352,7 @@ pub(crate) async fn announce_address(node: Weak<Node>) {
         {
             tracing::debug!(%error, "kraft.version is raised later");
         }
+
         drop(quorum);
         tokio::time::sleep(ANNOUNCE_RETRY_INTERVAL).await;
     }

@@ -226,6 +226,7 @@ impl Watchdog {
         if membership.nodes().all(|(node, _)| *node == self.key) {
             return pending().await;
         }
+
         let mut silence = Silence::default();
         loop {
             sleep(self.timers.heartbeat_interval).await;
@@ -256,6 +257,7 @@ impl Watchdog {
         );
         let raft = self.raft.clone();
         let epoch = leadership.term();
+
         // The caller is cancelled as soon as the vote has changed.
         let voting = tokio::spawn(async move {
             if raft
@@ -294,9 +296,11 @@ impl Watchdog {
                     .contact
                     .has_message_within(3 * self.timers.heartbeat_interval)
         };
+
         loop {
             self.contact
                 .update(leadership.term(), |absence| absence.is_suspect = false);
+
             // The sender is in `self`, so waiting cannot fail.
             drop(suspects.wait_for(is_suspect).await);
             tracing::warn!(%leader, "the leading controller is silent; this one stands for election");
@@ -323,6 +327,7 @@ impl Watchdog {
         else {
             return pending().await;
         };
+
         let mut trust_errors_from = Instant::now() + STALE_ERRORS;
         let mut round_trip = Duration::ZERO;
         let mut failures = 0;
@@ -395,10 +400,12 @@ impl Watchdog {
         let resignation = TransferLeaderRequest::new(leadership.vote, leadership.leader(), None);
         let _ = self.raft.handle_transfer_leader(resignation).await;
         self.contact.update(leadership.term(), note_cause);
+
         let followers = leadership.followers();
         let Some(rank) = followers.iter().position(|voter| *voter == self.key) else {
             return;
         };
+
         let turns = |count: usize| {
             (TURN + round_trip).saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
         };

@@ -164,6 +164,7 @@ impl Files {
                 done,
             ),
         };
+
         // Whoever asked may be gone: a Raft node that is shutting down.
         drop(done.send(result));
         None
@@ -211,6 +212,7 @@ impl Files {
         if self.writer.is_stopping.load(Relaxed) {
             return Err(error);
         }
+
         if !self.is_short {
             tracing::error!(dir = %self.writer.dir.display(), %error, "a change of metadata waits until it can be written");
             self.is_short = true;
@@ -272,6 +274,7 @@ impl Files {
         {
             return Ok(());
         }
+
         let (file, is_new, is_active) = match active {
             Some((_, file)) => (file.clone(), false, true),
             None => {
@@ -279,12 +282,14 @@ impl Files {
                 (file, is_new, false)
             }
         };
+
         let reserve = |more: u64| file.allocate(position, bytes + more).map(|()| end + more);
         let reserved = match reserve(2 * RESERVE) {
             // What is set aside already counts, so this can work where more does not.
             Err(error) if may_use_reserve && disk::shortage(&error).is_some() => reserve(0),
             reserved => reserved,
         };
+
         if reserved.is_err() && is_new {
             drop(
                 self.writer
@@ -292,10 +297,12 @@ impl Files {
                     .remove_file(&segments::path(&self.writer.dir, segment)),
             );
         }
+
         let room_end = reserved?;
         if !is_active {
             self.activate(segment, file);
         }
+
         self.room_end = room_end;
         Ok(())
     }

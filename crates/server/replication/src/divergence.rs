@@ -87,16 +87,19 @@ pub(crate) fn compare(
         Ordering::Greater => return Err(Mismatch::UnknownLeaderEpoch),
         Ordering::Equal => {}
     }
+
     // First, because the leader has forgotten the epochs of what it has removed.
     if position.offset < log.start() {
         return Err(Mismatch::OffsetOutOfRange);
     }
+
     if let Some(last_epoch) = position.last_epoch
         && let Some(found) = log.end_of_epoch(last_epoch)
         && (found.epoch < last_epoch || found.end < position.offset)
     {
         return Err(Mismatch::Diverging(found));
     }
+
     if position.offset > log.end() {
         return Err(Mismatch::OffsetOutOfRange);
     }
@@ -253,6 +256,7 @@ pub(crate) mod tests {
                 "{position:?}"
             );
         }
+
         let without_epochs = |offset| position(6, (0, offset), None);
         assert_eq!(compare(&without_epochs(35), LeaderEpoch(6), &log), Ok(()));
         assert_eq!(
@@ -307,6 +311,7 @@ pub(crate) mod tests {
                 "{leader:?}"
             );
         }
+
         let empty = Epochs::new(&[], 7);
         assert_eq!(
             truncation_point(

@@ -108,6 +108,7 @@ impl Follower {
         {
             return Step::Stale;
         }
+
         let step = match *answer {
             Answer::Records {
                 end,

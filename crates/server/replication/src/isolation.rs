@@ -92,6 +92,7 @@ impl Isolation {
         });
         self.unreachable
             .retain(|broker| !contacts.heard.contains(broker));
+
         for broker in contacts.expected.difference(&contacts.heard) {
             let before = if self.unreachable.contains(broker) {
                 self.proof * 3 / 4
@@ -136,6 +137,7 @@ impl Isolation {
                 .min()
                 .unwrap_or_default()
         };
+
         match (
             shortest(|silence| silence.total),
             shortest(|silence| silence.witnessed),

@@ -142,6 +142,7 @@ impl Isr {
         {
             return;
         }
+
         let is_newer = partition.partition_epoch > known.partition_epoch;
         match &partition.eligible_leader_replicas {
             Some(eligible) => self.eligible.clone_from(eligible),
@@ -149,6 +150,7 @@ impl Isr {
             None if is_newer => self.eligible.extend(&known.isr),
             None => {}
         }
+
         if is_newer {
             self.partition = partition.clone();
             self.proposed = None;

@@ -363,6 +363,7 @@ impl Leader {
             is_proven,
             request,
         } = *fetch;
+
         let registration = brokers(from.broker);
         let known = self
             .followers
@@ -371,10 +372,12 @@ impl Leader {
         let newest = known.max(registration.map(|registration| registration.epoch));
         let is_follower =
             from.broker != self.me.broker && self.partition().replicas.contains(&from.broker);
+
         // A fetch from before the broker's restart may arrive late, and speak of records that the broker has lost.
         if !is_follower || !is_proven || newest.is_some_and(|newest| from.epoch < newest) {
             return Progress::default();
         }
+
         let is_eligible = registration
             == Some(Registration {
                 epoch: from.epoch,
@@ -389,6 +392,7 @@ impl Leader {
             let first = follower.epoch == BrokerEpoch::NONE;
             *follower = FollowerState::new(from.epoch, follower.caught_up_at.filter(|_| first));
         }
+
         if request < follower.request {
             return Progress::default();
         }
@@ -398,6 +402,7 @@ impl Leader {
         follower.is_joining = is_eligible
             && !self.isr.contains(from.broker)
             && follower.is_caught_up(self.end, now, self.settings.lag_time_max);
+
         let propose = match offset < self.high_watermark && self.isr.contains(from.broker) {
             // It has lost committed records, and must not lead.
             true => self.propose_without_laggards(now),
@@ -480,6 +485,7 @@ impl Leader {
                         && follower.end.is_none_or(|end| end >= self.high_watermark)
                 })
         };
+
         let members: Vec<_> = isr
             .iter()
             .copied()
@@ -523,6 +529,7 @@ impl Leader {
             .iter()
             .filter(|&&id| id != self.me.broker)
             .map(end_of);
+
         // Waiting for those who are about to join lets them join at all while many records come in.
         let joining = self
             .followers

@@ -154,12 +154,14 @@ mod tests {
                     (ready[user], totals[user]) = (ms + round_trip_ms, totals[user] + piece);
                 }
             }
+
             let total: usize = totals.iter().sum();
             assert!(
                 total <= RATE * ms as usize / 1000 + users * max_piece,
                 "{total} bytes at {ms} ms"
             );
         }
+
         let share = RATE * 20 / users;
         assert!(
             totals

@@ -96,6 +96,7 @@ impl BatchCheck {
             };
             self.seen += taken as u32;
             bytes = &bytes[taken..];
+
             if self.left == Some(0) {
                 if self.digest.finalize() as u32 != self.head_field(CRC_AT) {
                     return Err(Damage::Crc(self.start));
@@ -129,6 +130,7 @@ impl BatchCheck {
             if base < self.next_offset.0 || size <= HEAD || has_changed {
                 return Err(Damage::Order);
             }
+
             self.next_offset = Offset(next.ok_or(Damage::Order)?);
             self.left = Some(size - HEAD);
             self.digest.update(&self.head[COVERED_FROM..]);

@@ -49,6 +49,7 @@ impl CheckedRanges {
             last.positions.end = positions.end;
             return;
         }
+
         ranges.retain(|range| {
             let is_joined = range.touches(file, truncations, &positions);
             if is_joined {
@@ -57,6 +58,7 @@ impl CheckedRanges {
             }
             !is_joined && range.file.strong_count() > 0
         });
+
         if ranges.len() == MAX_RANGES {
             ranges.remove(0);
         }

@@ -50,6 +50,7 @@ pub(crate) fn salvage<T, const WORDS: usize>(
     let mut announced = None;
     let mut count_at = 0;
     let mut lines = 0;
+
     for (i, line) in text.split_inclusive('\n').enumerate() {
         let content = line.trim_end_matches(['\n', '\r']);
         let result = match i {
@@ -68,11 +69,13 @@ pub(crate) fn salvage<T, const WORDS: usize>(
                     .map(|entry| entries.push(entry))
             }
         };
+
         if let Err(why) = result {
             damage = damage.or(Some(Damage { position, why }));
         }
         position += line.len();
     }
+
     if let Some(expected) = announced.filter(|expected| *expected != lines) {
         let why = Malformed::WrongCount {
             expected,

@@ -117,6 +117,7 @@ impl Candidate {
         if !log.config().compact {
             return Ok(None);
         }
+
         // Before the look, so that a truncation after it is noticed.
         let truncations = log.truncations();
         let checkpoint = log.cleaned_offset()?;

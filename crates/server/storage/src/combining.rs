@@ -67,6 +67,7 @@ impl<J, R> Combiner<J, R> {
                 None
             }
         };
+
         match (ticket, own) {
             (None, Some(job)) => {
                 let mut shift = Shift {

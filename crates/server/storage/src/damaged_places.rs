@@ -218,12 +218,14 @@ impl Files {
         else {
             return Ok(false);
         };
+
         let Some((base, at)) = place_in_log(error) else {
             if self.damaged.files.lock().insert(path.clone()) {
                 report(path, *position, what);
             }
             return Ok(false);
         };
+
         if self.damaged.end_of(base, at).is_some() {
             return Ok(self.damaged.count() != known);
         }
@@ -272,6 +274,7 @@ pub(crate) fn next_valid(
     {
         return Ok(next);
     }
+
     let unverified = Expected {
         verify_crc: false,
         ..expected
@@ -284,6 +287,7 @@ pub(crate) fn next_valid(
         if chunk.len() < HEADER_LEN {
             return Ok(from.saturating_add(length));
         }
+
         let starts = chunk.len() - HEADER_LEN + 1;
         for (at, start) in (from..).zip(0..starts) {
             if matches!(
@@ -336,6 +340,7 @@ pub(crate) fn whole_batch(
     let Some(header) = bytes.first_chunk_mut::<HEADER_LEN>() else {
         return Ok(None);
     };
+
     let magic =
         std::mem::replace(&mut header[MAGIC_AT as usize], MAGIC.cast_unsigned()).cast_signed();
     let offset = header.first_chunk_mut().expect("the header begins with it");
@@ -343,6 +348,7 @@ pub(crate) fn whole_batch(
     let Ok(header) = BatchHeader::read(&bytes) else {
         return Ok(None);
     };
+
     let is_whole = header.size_in_bytes() <= end.saturating_sub(position) as usize
         && matches_crc(file, position, &header, bytes)?;
     Ok(is_whole.then_some(BatchHeader {

@@ -185,16 +185,19 @@ impl Directory {
             // Nothing is wrong: the reader must not wait here, and comes again where it may.
             return Error::SegmentGone(path.to_owned());
         }
+
         if error.kind() == io::ErrorKind::NotFound
             && !path.ancestors().take(3).any(|folder| folder == self.path)
         {
             // The log has just moved here, and somebody had its former path.
             return Error::SegmentGone(path.to_owned());
         }
+
         if fs::is_blocked(error) {
             tracing::warn!(path = %path.display(), %error, "access is refused; close other programs that use this path, and check its permissions");
             return Error::NoSpace(self.path.clone());
         }
+
         if fs::is_no_space(error) {
             self.note_full();
             return Error::NoSpace(self.path.clone());
@@ -384,6 +387,7 @@ impl Directory {
             }
             name.insert(0, names::CASE_PREFIX);
         }
+
         let why = "it is too long; give the topic a shorter name".to_owned();
         Err(Error::Malformed {
             path: self.path.join(name),
@@ -456,6 +460,7 @@ impl Directory {
             true,
             0,
         );
+
         if let Err(error) = renamed.and_then(|()| self.fs.sync_folder(&self.path)) {
             tracing::warn!(folder = %folder.display(), %error, "the folder may be there again after a crash");
         }
@@ -479,6 +484,7 @@ impl Directory {
             .lock()
             .extract_if(.., |doomed| doomed.due_ms <= now_ms)
             .collect();
+
         for doomed in due {
             let removed = match doomed.is_folder {
                 true => self.fs.remove_folder(&doomed.path),

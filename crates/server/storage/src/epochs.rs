@@ -39,6 +39,7 @@ impl LeaderEpochs {
         if epoch < 0 || start < 0 {
             return false;
         }
+
         if self
             .entries
             .last()
@@ -46,11 +47,13 @@ impl LeaderEpochs {
         {
             return false;
         }
+
         while self
             .entries
             .pop_if(|&mut (other, other_start)| other >= epoch || other_start >= start)
             .is_some()
         {}
+
         self.entries.push((epoch, start));
         true
     }
@@ -104,12 +107,14 @@ impl LeaderEpochs {
         if epoch == LeaderEpoch::NONE || epoch > latest {
             return None;
         }
+
         if epoch == latest {
             return Some(EpochEndOffset {
                 leader_epoch: epoch,
                 end_offset: log_end,
             });
         }
+
         let next = self.entries.partition_point(|&(other, _)| other <= epoch.0);
         let found = next
             .checked_sub(1)
@@ -244,6 +249,7 @@ mod tests {
                 "epoch {asked}"
             );
         }
+
         assert_eq!(
             LeaderEpochs::default().end_offset_for(LeaderEpoch(0), Offset(0)),
             None
@@ -275,6 +281,7 @@ mod tests {
             assert_eq!(epochs.truncate_end(Offset(end)), left < 3);
             assert_eq!(epochs.entries, known[..left]);
         }
+
         for (start, expected) in [
             (0, &[(1, 5), (3, 10), (4, 20)][..]),
             (5, &[(1, 5), (3, 10), (4, 20)]),

@@ -99,6 +99,7 @@ impl FileRecords {
         {
             return Ok(None);
         }
+
         log.check_not_truncated(self).map_err(io::Error::other)?;
         let count = match file.send_cached(
             socket,

@@ -148,6 +148,7 @@ impl Flusher {
             Turn::Log(log.number())
         };
         let waiter = Waiter { log, up_to, done };
+
         if turn == Turn::Round
             && let Some(mut batch) = BATCH.take()
         {
@@ -284,10 +285,12 @@ impl Flusher {
         if queue.works.contains_key(&turn) {
             queue.turns.push_back(turn);
         }
+
         // This thread takes one of them.
         if queue.turns.len() > 1 {
             self.wake.notify_one();
         }
+
         let Some(log) = checkpoint else { return };
         queue.checkpoints -= 1;
         if queue.checkpoints == 0 {
@@ -320,6 +323,7 @@ impl Flusher {
                 }
             }
         }
+
         if let Some(log) = checkpoint
             && let Err(error) = log.flush()
         {

@@ -93,6 +93,7 @@ mod tests {
             names.forget_after(|_| Err("the disk is full")),
             Err("the disk is full")
         );
+
         let write = |are_there_any| {
             assert!(
                 are_there_any && names.contains(&a),

@@ -92,10 +92,12 @@ impl FutureFolder {
             fs.sync_folder(&path)?;
             fs.sync_folder(&directory.path)
         };
+
         if let Err(error) = create() {
             directory.remove_later(path.clone(), true, 0);
             return Err(directory.failed(&path, &error));
         }
+
         let (files, round, open) = Default::default();
         Ok(Self {
             directory: Arc::clone(directory),
@@ -140,6 +142,7 @@ impl FutureFolder {
                 Change::Any => true,
             })
         })?;
+
         for SourceFile { name, length, .. } in wanted {
             let copied = self.files.entry(name.clone()).or_insert(CopiedFile {
                 bytes: 0,
@@ -168,6 +171,7 @@ impl FutureFolder {
             .iter()
             .filter(|(name, copied)| is_outdated(name, copied));
         let outdated: Vec<_> = outdated.map(|(name, _)| name.clone()).collect();
+
         for name in outdated {
             let path = self.path.join(&name);
             // A copy in which something outdated is left must not be finished.
@@ -244,12 +248,14 @@ impl FutureFolder {
                 })
             }
         };
+
         let mut bytes = Vec::new();
         open.source
             .read_at(&mut bytes, length as usize, copied.bytes)
             .map_err(not_read)?;
         fs::write_all_at(&*open.copy, &mut [IoSlice::new(&bytes)], copied.bytes)
             .map_err(not_written)?;
+
         let end = copied.bytes + bytes.len() as u64;
         if end == copied.wanted || end / FLUSH_INTERVAL > copied.bytes / FLUSH_INTERVAL {
             open.copy

@@ -172,11 +172,13 @@ impl<'a> HeaderScan<'a> {
                 self.position = end;
                 continue;
             }
+
             if self.damaged.is_some() && self.bytes(files, base, position, 1)?.is_empty() {
                 // The file is shorter than it was, so the damage has no end.
                 self.position = self.end;
                 break;
             }
+
             let (from, why) = match self.look_at(files, base, position)? {
                 Ok(header) => match self.doubt(files, base, position, &header)? {
                     Doubt::None => {
@@ -314,10 +316,12 @@ impl<'a> HeaderScan<'a> {
         if follows && self.before.epoch.is_none_or(|before| before == epoch) {
             return Ok(Doubt::None);
         }
+
         let following = self.following(files, base, position, header)?;
         if numbering::changed_epoch(self.before.epoch, epoch, following.epoch).is_some() {
             return Ok(Doubt::Wrong);
         }
+
         let batch = NumberedBatch::new(position, header);
         Ok(if follows {
             Doubt::None
@@ -340,9 +344,11 @@ impl<'a> HeaderScan<'a> {
                 epoch: None,
             });
         }
+
         if files.damaged.end_of(base, behind).is_some() {
             return Ok(NextBatch::default());
         }
+
         // One who checks batches wants the records of this one, too.
         let (from, skipped) = if self.verify_crc {
             (position, header.size_in_bytes())
@@ -368,10 +374,12 @@ impl<'a> HeaderScan<'a> {
         let Some(header) = batch else {
             return Ok(false);
         };
+
         let has_magic = header.magic == MAGIC;
         if !has_magic {
             files.write_magic(self.file, base, self.position)?;
         }
+
         let following = self.following(files, base, self.position, &header)?;
         let epoch = numbering::changed_epoch(
             self.before.epoch,
@@ -381,6 +389,7 @@ impl<'a> HeaderScan<'a> {
         if let Some(epoch) = epoch {
             files.write_epoch(self.file, base, self.position, epoch)?;
         }
+
         let offset = self.before.next_offset.and_then(|next| {
             let before = next.max(base);
             let batch = NumberedBatch::new(self.position, &header);
@@ -395,6 +404,7 @@ impl<'a> HeaderScan<'a> {
                 _ => None,
             }
         });
+
         if let Some(offset) = offset {
             files.write_offset(self.file, base, self.position, offset)?;
         }
@@ -425,18 +435,21 @@ impl<'a> HeaderScan<'a> {
         };
         let is_far = header.next_offset() > self.limit
             || i32::try_from(header.last_offset() - base).is_err();
+
         if header.base_offset < base || is_far {
             return Ok(Err(format!(
                 "offset {} does not belong into this segment",
                 header.base_offset
             )));
         }
+
         if position
             .checked_add(header.size_in_file())
             .is_none_or(|next| next > self.end)
         {
             return Ok(Err("the batch is cut off".to_owned()));
         }
+
         if self.verify_crc {
             let batch = self.bytes(files, base, position, header.size_in_bytes())?;
             let body = batch

@@ -298,6 +298,7 @@ mod tests {
         ] {
             assert_eq!(indexes.position_before(target), position, "offset {target}");
         }
+
         for (timestamp, expected) in [
             (0, 0),
             (102, 0),
@@ -343,6 +344,7 @@ mod tests {
             encode(&[time(0x0102, 3)]),
             [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 3]
         );
+
         let indexes = ten();
         assert_eq!(
             decode::<OffsetEntry>(&encode(&indexes.offsets), 10_000),

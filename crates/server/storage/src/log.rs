@@ -397,6 +397,7 @@ impl Log {
         if self.topic_id() == Some(asked) {
             return Ok(());
         }
+
         // Whoever flushes must find file and mark together.
         let mut flush = self.flush_lock.lock();
         let mut topic_id = self.topic_id.lock();
@@ -416,6 +417,7 @@ impl Log {
                         &format!("the topic id is {damaged}, and must be {asked}; it is corrected"),
                     );
                 }
+
                 let text = properties::encode_topic_id(asked);
                 let fs = &*self.directory().fs;
                 if let Err(error) = crate::fs::write_unsynced(fs, &path, text.as_bytes()) {
@@ -423,6 +425,7 @@ impl Log {
                     let _ = crate::fs::remove_if_exists(fs, &path);
                     return Err(self.directory().failed(&path, &error));
                 }
+
                 flush.topic_id_unsynced = true;
                 self.offsets.folder_unsynced.store(true, Release);
                 *topic_id = Some(asked);
@@ -474,6 +477,7 @@ impl Log {
             }
             _ => false,
         };
+
         if is_corrected {
             return Ok(true);
         }
@@ -509,12 +513,14 @@ impl Log {
         self.check_usable()?;
         self.closed.store(true, Release);
         self.note_removal();
+
         let mut path = self.files.folder.write();
         let to = path.with_file_name(folder);
         if let Err(error) = self.directory().fs.rename(&path, &to) {
             self.closed.store(false, Release);
             return Err(self.directory().failed(&path, &error));
         }
+
         path.clone_from(&to);
         self.files.open.remove_log(self.files.log);
         self.tail.clear();

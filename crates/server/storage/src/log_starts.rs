@@ -20,6 +20,7 @@ impl LogManager {
                 Box::new(move |result| drop(done.send(result))),
             );
         }
+
         drop(done);
         self.help_flushers();
         flushed.iter().collect::<Result<(), Error>>()?;

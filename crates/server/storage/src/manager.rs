@@ -150,6 +150,7 @@ impl LogManager {
                 Err(error) => Err(error),
             }
         };
+
         let slots = options
             .directories
             .iter()
@@ -307,6 +308,7 @@ impl LogManager {
                 ..self.open_new(partition, config, now_ms)
             },
         )?;
+
         // A snapshot may know producers that have long been silent.
         log.expire_producers(now_ms, self.producer_id_expiration_ms.load(Relaxed));
         Ok(log)
@@ -454,12 +456,14 @@ impl LogManager {
         if self.closed.load(Acquire) {
             return Err(Error::Closed(partition));
         }
+
         if let Some(log) = self.get(&partition) {
             log.directory().check()?;
             topic_id.map_or(Ok(()), |topic_id| log.assign_topic_id(topic_id))?;
             log.set_config(config);
             return Ok(log);
         }
+
         if self.former_names.contains(&partition) {
             self.checkpoint_log_start_offsets()?;
         }
@@ -471,6 +475,7 @@ impl LogManager {
             Some(unopened) => self.open_again(unopened, &partition, topic_id, config, now_ms)?,
             None => self.make(&partition, directory, config, now_ms)?,
         };
+
         // Whatever fails from here on, the log is known and can be taken out.
         self.add(slot, Arc::clone(&log))?;
         self.broken.lock().remove(&partition);
@@ -499,6 +504,7 @@ impl LogManager {
         let folder = slot.directory.folder_for(partition)?;
         let failed = |error: std::io::Error| slot.directory.failed(&folder, &error);
         slot.directory.fs.create_folder(&folder).map_err(failed)?;
+
         let files = self.files_in(slot, folder.clone());
         slot.directory.note_new_folder(files.log);
         Ok((

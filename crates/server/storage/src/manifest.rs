@@ -75,6 +75,7 @@ impl Manifest {
             self.end.0,
             self.cleaned.map_or(-1, |offset| offset.0)
         )?;
+
         for SegmentSummary {
             base,
             size,
@@ -93,6 +94,7 @@ impl Manifest {
                 trust as u8
             )?;
         }
+
         if let Some(checksum) = self.last_times_checksum {
             writeln!(text, "times {checksum}")?;
         }
@@ -102,6 +104,7 @@ impl Manifest {
         for (from, to) in &self.missing {
             writeln!(text, "missing {from} {to}")?;
         }
+
         let checksum = crc32c(text.as_bytes());
         writeln!(text, "{LAST_LINE}{checksum}")
     }
@@ -125,6 +128,7 @@ impl Manifest {
             .map(|word| word.parse().ok())
             .collect::<Option<_>>()?;
         let small = |number: i64| u32::try_from(number).ok();
+
         match (kind, &numbers[..]) {
             ("log", &[1, start, end, cleaned]) => {
                 (self.start, self.end) = (Offset(start), Offset(end));
@@ -180,12 +184,14 @@ impl EndEvidence {
             last_name,
             manifest,
         } = *self;
+
         if !clean {
             return None;
         }
         if manifest.is_some_and(|end| end == recovery_point && last_name <= end) {
             return manifest;
         }
+
         let is_committed =
             high_watermark == last_name && manifest.is_none_or(|end| end == last_name);
         (recovery_point == last_name || is_committed).then_some(last_name)
@@ -234,6 +240,7 @@ mod tests {
             ..Manifest::default()
         };
         manifest.epochs.assign(LeaderEpoch(2), Offset(3));
+
         let bytes = manifest.encode().into_bytes();
         assert_eq!(
             Manifest::decode(&[&bytes[..], b"3 4\ncrc32c 1\n"].concat()),

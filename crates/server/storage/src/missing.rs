@@ -90,6 +90,7 @@ impl MissingOffsets {
             .filter(|(_, end)| **end > from.0)
             .map(|(start, end)| (*start, *end))
             .collect();
+
         for (start, end) in touched {
             ranges.all.remove(&start);
             if start < from.0 {

@@ -250,6 +250,7 @@ mod tests {
             parse_file_name("00000000000000000042.log.deleted"),
             Some((42, ".log.deleted"))
         );
+
         for name in [
             "42.log",
             "leader-epoch-checkpoint",
@@ -277,6 +278,7 @@ mod tests {
                 "{name}"
             );
         }
+
         assert!(!is_deleted_folder("my-delete"));
         assert!(!is_deleted_folder("topic-0"));
         assert_eq!(parse_stray_folder("a-stray"), None);

@@ -93,6 +93,7 @@ pub(crate) fn judge(contradiction: Contradiction) -> Verdict {
         following,
     } = contradiction;
     let next = previous.map_or(before, |previous| previous.offset.plus(previous.count));
+
     // There is no gap before the previous batch, if this one fits into it.
     if let Some(NumberedBatch {
         position,
@@ -115,6 +116,7 @@ pub(crate) fn judge(contradiction: Contradiction) -> Verdict {
             },
         };
     }
+
     let position = batch.position;
     let offset = next;
     let end = next.plus(batch.count);
@@ -150,6 +152,7 @@ mod tests {
                 }
             });
         batches[changed].offset = Offset(to);
+
         let mut before = Offset(10);
         let mut previous = None::<NumberedBatch>;
         for (i, batch) in batches.iter().enumerate() {
@@ -228,6 +231,7 @@ mod tests {
             offset: Offset(offset),
             until: Offset(until),
         };
+
         for (changed, to, following, expected) in [
             (0, 3, None, was(0, 10)),
             (0, 14, None, was(0, 10)),

@@ -75,6 +75,7 @@ impl Shard {
             },
         );
         self.queue.push_back((key, used));
+
         // Places of files that were removed since.
         if self.queue.len() > 2 * self.files.len() + 16 {
             let files = &self.files;
@@ -134,8 +135,10 @@ impl OpenFiles {
             }
             shard.removals
         };
+
         let file = open()?;
         let mut shard = self.shard(key).lock();
+
         // Whoever created the file meanwhile knows better, and what was removed meanwhile must not come back.
         if let Some(open) = shard.files.get(&key) {
             return Ok(Arc::clone(&open.file));

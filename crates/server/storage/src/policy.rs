@@ -104,6 +104,7 @@ pub(crate) fn deletable(
             .saturating_sub(limit.0),
         _ => 0,
     };
+
     let expires_ms = config.retention_ms.filter(|_| config.delete).map(millis);
     let mut count = 0;
     for (i, segment) in segments.iter().enumerate() {

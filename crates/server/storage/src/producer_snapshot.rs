@@ -29,6 +29,7 @@ pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEAD + 4 + states.len() * ENTRY);
     bytes.extend_from_slice(&VERSION.to_be_bytes());
     bytes.extend_from_slice(&[0; 4]);
+
     let count = i32::try_from(states.len()).expect("producers fit in memory");
     bytes.extend_from_slice(&count.to_be_bytes());
     for (id, state) in states {
@@ -48,6 +49,7 @@ pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
         bytes.extend_from_slice(&state.coordinator_epoch.to_be_bytes());
         bytes.extend_from_slice(&state.transaction_start.unwrap_or(NONE).to_be_bytes());
     }
+
     let crc = crc32c(&bytes[HEAD..]);
     bytes[2..HEAD].copy_from_slice(&crc.to_be_bytes());
     bytes
@@ -60,11 +62,13 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Producers, Malformed> {
     if version != VERSION {
         return Err(Malformed::Version(version));
     }
+
     let stored = u32::from_be_bytes(take(&mut rest).ok_or_else(short)?);
     let computed = crc32c(rest);
     if stored != computed {
         return Err(Malformed::Crc { stored, computed });
     }
+
     let count = i32::from_be_bytes(take(&mut rest).ok_or_else(short)?);
     if usize::try_from(count)
         .ok()
@@ -76,6 +80,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Producers, Malformed> {
             length: rest.len(),
         });
     }
+
     let mut producers = Producers::default();
     while let Some((id, state)) = entry(&mut rest) {
         producers.insert(id, state);
@@ -91,6 +96,7 @@ fn entry(rest: &mut &[u8]) -> Option<(i64, ProducerState)> {
     let offset_delta = i32::from_be_bytes(take(rest)?);
     let timestamp = i64::from_be_bytes(take(rest)?);
     state.coordinator_epoch = i32::from_be_bytes(take(rest)?);
+
     let transaction_start = i64::from_be_bytes(take(rest)?);
     state.transaction_start = (transaction_start >= 0).then_some(transaction_start);
     if last_offset >= 0 {
@@ -101,6 +107,7 @@ fn entry(rest: &mut &[u8]) -> Option<(i64, ProducerState)> {
             timestamp,
         });
     }
+
     state.last_timestamp = timestamp;
     Some((id, state))
 }

@@ -186,6 +186,7 @@ impl Producers {
                 check_epoch(header, &state, header.producer_epoch.0 < state.epoch)?;
             }
         }
+
         if state.transaction_start.is_some() && !header.is_transactional() {
             return Err(ProducerError::InvalidTxnState { producer_id });
         }
@@ -208,6 +209,7 @@ impl Producers {
         };
         let state = self.states.entry(id).or_default();
         state.is_heard = true;
+
         if let Some(marker) = marker {
             undo.completed =
                 state
@@ -235,6 +237,7 @@ impl Producers {
                 undo.started = state.transaction_start;
             }
         }
+
         if let Some(start) = undo.started {
             self.ongoing.insert(start, id);
         }
@@ -422,6 +425,7 @@ fn check_sequence(
             expected,
         }),
     };
+
     if state.epoch == NO_EPOCH {
         // All that it wrote may have been removed; then nothing is known to compare with.
         return if first == FirstSequence::Zero {
@@ -430,6 +434,7 @@ fn check_sequence(
             Ok(())
         };
     }
+
     if header.producer_epoch.0 != state.epoch {
         return in_order(0);
     }
@@ -456,6 +461,7 @@ fn check_marker(
         sent < current
     };
     check_epoch(header, state, fenced)?;
+
     if marker.coordinator_epoch < state.coordinator_epoch {
         return Err(ProducerError::TransactionCoordinatorFenced {
             producer_id: header.producer_id,

@@ -77,6 +77,7 @@ pub(crate) fn decode_topic_id(text: &str) -> Result<Option<TopicId>, String> {
         Some(("version", "0")) => {}
         line => return Err(format!("`{line:?}` is not version 0")),
     }
+
     match lines.next() {
         Some(("topic_id", id)) => {
             let id: TopicId = id
@@ -172,6 +173,7 @@ mod tests {
         for empty in ["", "\0\0\0\0"] {
             assert_eq!(decode_topic_id(empty), Ok(None));
         }
+
         for text in [
             "version: 1\ntopic_id: AAAAAAAAAAAAAAAAAAAATQ",
             "version: 0",

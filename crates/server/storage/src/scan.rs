@@ -50,6 +50,7 @@ pub(crate) fn step(bytes: &[u8], expected: &Expected) -> Step {
     if let Err(why) = check_offsets(&header, expected) {
         return Step::Invalid(why);
     }
+
     if expected.verify_crc {
         let Some(batch) = bytes.get(..header.size_in_bytes()) else {
             return Step::Incomplete(header.size_in_bytes());
@@ -70,12 +71,14 @@ fn check_offsets(header: &BatchHeader, expected: &Expected) -> Result<(), String
             expected.next
         ));
     }
+
     if last >= expected.limit {
         return Err(format!(
             "offset {last} stands before a segment that starts at {}",
             expected.limit
         ));
     }
+
     if i32::try_from(last - expected.segment_base).is_err() {
         return Err(format!(
             "offset {last} is out of reach of a segment at {}",
@@ -116,6 +119,7 @@ mod tests {
                 matches!(step(&bytes, &at(0, next)), Step::Batch(header) if header.base_offset == Offset(5))
             );
         }
+
         assert!(matches!(step(&bytes, &at(0, 6)), Step::Invalid(_)));
         for (limit, fits) in [(5, false), (6, true)] {
             let expected = Expected {
@@ -128,6 +132,7 @@ mod tests {
                 "{limit}"
             );
         }
+
         assert!(matches!(step(&batch(1 << 31), &at(0, 0)), Step::Invalid(_)));
         assert!(matches!(
             step(&batch((1 << 31) - 1), &at(0, 0)),

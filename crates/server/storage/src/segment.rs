@@ -218,6 +218,7 @@ impl Files {
                 at += chunk.len() as u64;
             }
         };
+
         match copy() {
             Ok(()) => Ok(to),
             Err(error) => {
@@ -516,6 +517,7 @@ impl Closed {
         )
         .up_to(self.end);
         let target = self.base.plus(i64::from(entry.relative_offset));
+
         while let Some((_, header)) = headers.next(files, self.base)? {
             if header.last_offset() >= target {
                 if header.base_offset <= target && header.max_timestamp == entry.timestamp {
@@ -524,12 +526,14 @@ impl Closed {
                 break;
             }
         }
+
         let times = self.rebuild(files)?.times;
         report(
             &files.path(self.base, suffix::TIME_INDEX),
             (i * TIME_ENTRY) as u64,
             "the index contradicts the log and was made anew",
         );
+
         let nothing = TimeEntry {
             timestamp: records::NO_TIMESTAMP,
             relative_offset: 0,
@@ -551,11 +555,13 @@ impl Closed {
         let Some(last) = at.checked_sub(1) else {
             return Ok(0);
         };
+
         let entry = read(last)?;
         // The index is only a hint: the log decides.
         if self.is_true(files, entry)? {
             return Ok(entry.position);
         }
+
         let indexes = self.rebuild(files)?;
         report(
             &files.path(self.base, suffix::INDEX),
@@ -649,6 +655,7 @@ impl Closed {
             is_valid(&*file, position, &Expected::first_of(self.base))
                 .map_err(|error| files.failed(self.base, FileKind::Log, &error))
         };
+
         // Damage can put the time of a batch far into the future, which would hold retention up.
         let mut damaged = Vec::new();
         let mut indexes = loop {
@@ -669,6 +676,7 @@ impl Closed {
             }
         };
         indexes.add_largest_time();
+
         let written = files.complete_indexes(self.base, &indexes, WrittenEntries::default())?;
         *self.entries.lock() = Some(written);
         Ok(indexes)
@@ -723,6 +731,7 @@ pub(crate) fn scan_segment(
         is_unfinished: false,
     };
     let mut buffer = Vec::new();
+
     // Where in the buffer the next batch starts.
     let mut at = 0;
     while end.valid < size {

@@ -27,10 +27,12 @@ impl SharedWork {
         while state.is_running {
             self.finished.wait(&mut state);
         }
+
         state.waiting -= 1;
         if state.begun >= wanted {
             return state.last_result.clone().expect("it has run");
         }
+
         (state.is_running, state.begun) = (true, wanted);
         drop(state);
         let result = work();
@@ -70,6 +72,7 @@ mod tests {
                 shared.run(work).expect("it works");
             });
             begun.recv().expect("it begins");
+
             for _ in 0..WAITING {
                 let runs = &runs;
                 scope.spawn(move || {
@@ -80,6 +83,7 @@ mod tests {
                     shared.run(work).expect("it works");
                 });
             }
+
             while shared.state.lock().waiting < WAITING {
                 thread::yield_now();
             }

@@ -133,10 +133,12 @@ impl Tail {
         if unread >= self.cache.budget {
             return;
         }
+
         if self.unread.fetch_add(bytes, Relaxed) + bytes >= self.cache.budget {
             self.forget();
             return;
         }
+
         let mut retained = 0;
         let until = {
             let mut inner = self.inner.write();
@@ -150,6 +152,7 @@ impl Tail {
             }
             inner.next_number
         };
+
         if retained > 0 {
             self.cache.add_group(self, until);
             self.cache.evict();
@@ -217,12 +220,14 @@ impl Tail {
         if !here {
             return None;
         }
+
         self.note_reader(0);
         let mut found = FetchedRecords {
             base_offset: read.from,
             next_offset: read.from,
             ..FetchedRecords::default()
         };
+
         for (_, batch) in inner.batches.range(first..) {
             let size = batch.size();
             if batch.last >= read.upper_bound {
@@ -306,11 +311,13 @@ mod tests {
                 .map(|found| (found.base_offset.0, found.size, found.next_offset.0));
             assert_eq!(found, expected, "{asked:?}");
         }
+
         assert!(
             tail.read(&read(125, 1, 130, false))
                 .unwrap()
                 .first_batch_too_large
         );
+
         // A gap, as compaction leaves it, is no end.
         append(&tail, [batch(200, 1)]);
         assert_eq!(
@@ -334,6 +341,7 @@ mod tests {
         append(&b, [batch(10, 50)]);
         assert_eq!(cache.used(), 90);
         assert!(b.read(&read(0, 99, 99, true)).is_none());
+
         // More than there may be takes nothing of others away.
         append(&b, [batch(20, 200)]);
         assert_eq!(cache.used(), 40);
@@ -368,6 +376,7 @@ mod tests {
         append(&tail, [batch(20, 30)]);
         assert_eq!(cache.used(), 30);
         assert!(tail.read(&read(20, 99, 99, true)).is_some());
+
         // A reader came, so as much is kept again.
         append(&tail, [batch(30, 30), batch(40, 30)]);
         assert_eq!(cache.used(), 90);

@@ -134,6 +134,7 @@ pub(crate) fn decode(bytes: &[u8], base: Offset) -> Vec<AbortedTransaction> {
                     .expect("an entry has 34 bytes"),
             )
         };
+
         let entry = AbortedTransaction {
             producer_id: ProducerId(field(0)),
             first_offset: Offset(field(1)),

@@ -51,6 +51,7 @@ impl Verifications {
             self.by_producer
                 .retain(|_, verification| verification.number >= oldest_kept);
         }
+
         let verification = self.by_producer.entry(producer).or_insert_with(|| {
             let number = self.next_number;
             self.next_number += 1;

@@ -181,6 +181,7 @@ impl WriteAheadLog {
         if writer.open.is_none() && has_room(directory) {
             writer.open = Some(self.create(directory, &mut writer.next_number)?);
         }
+
         let Some(open) = writer
             .open
             .as_mut()
@@ -188,6 +189,7 @@ impl WriteAheadLog {
         else {
             return Err(Error::NoSpace(directory.path.clone()));
         };
+
         // Before the write, because one that fails may leave whole entries.
         self.contents
             .lock()
@@ -196,6 +198,7 @@ impl WriteAheadLog {
             writer.open = None;
             return Err(error);
         }
+
         let size = if open.end < self.file_bytes {
             FileSize::Small
         } else {
@@ -247,10 +250,12 @@ impl WriteAheadLog {
                 .next()
                 .is_some()
         };
+
         if !has_entries() {
             return Ok(());
         }
         let _draining = self.draining.lock();
+
         // A drain that was under way may have done it.
         if has_entries() {
             self.sync_and_remove(directory)
@@ -298,11 +303,13 @@ impl WriteAheadLog {
             let segments = contents.segments.values().cloned().collect();
             (contents.files.clone(), segments, writer.next_number)
         };
+
         if files.is_empty() {
             return Ok(());
         }
         directory.check()?;
         self.sync_segments(directory, segments, &files)?;
+
         // The system reports a failed write of a segment only once, and somebody else may have been told.
         directory.check()?;
         for name in &files {
@@ -310,6 +317,7 @@ impl WriteAheadLog {
             fs::remove_if_exists(&*directory.fs, &path)
                 .map_err(|error| directory.failed(&path, &error))?;
         }
+
         directory.sync_names()?;
         let mut contents = self.contents.lock();
         contents.files.retain(|name| name.number >= next_number);
@@ -401,12 +409,14 @@ impl OpenFile {
         entries
             .iter()
             .for_each(|(_, entry)| entry.encode(self.name.marker, &mut bytes));
+
         let end = start + bytes.len() as u64;
         let last_sector = bytes.as_chunks::<SECTOR_BYTES>().1.to_vec();
         if end > self.length && bytes.len() < LARGE_ROUND_BYTES {
             let zeros = end.clamp(*ZEROS_AHEAD.start(), *ZEROS_AHEAD.end());
             bytes.resize(bytes.len() + zeros as usize, 0);
         }
+
         bytes.resize(bytes.len().next_multiple_of(SECTOR_BYTES), 0);
         let path = || self.name.path_in(&directory.path);
         fs::write_all_at(&*self.file, &mut [IoSlice::new(&bytes)], start)

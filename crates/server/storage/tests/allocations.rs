@@ -62,6 +62,7 @@ fn a_large_batch_is_neither_copied_in_nor_out() {
         })
         .unwrap()
     };
+
     // Whoever is at the end is answered from memory from here on.
     read_from(log.log_end_offset(), 10);
     append_many(&log, 10);

@@ -65,6 +65,7 @@ fn check(fs: &MemoryFileSystem) -> Option<BrokerEpoch> {
             (2, Default::default()),
             "{log:?}"
         );
+
         let epochs = [1, 2].map(|offset| log.epoch_at(Offset(offset)));
         assert_eq!(
             epochs,
@@ -111,6 +112,7 @@ fn it_leaves_the_files_that_separate_syncs_leave() {
         files.retain(|(path, _)| !path.ends_with("meta.properties"));
         (files, fs.syncs() - before)
     };
+
     let (together, few) = stop(true);
     let (separately, many) = stop(false);
     assert!(together == separately);

@@ -70,6 +70,7 @@ fn put_with(log: &Log, builder: BatchBuilder, records: &[Pair<'_>]) {
             })
             .unwrap();
     }
+
     log.append_as_leader(Append::new(builder.build(), LeaderEpoch(0), NOW))
         .unwrap();
     log.set_high_watermark(log.log_end_offset());
@@ -134,6 +135,7 @@ fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
         if found.size == 0 {
             break;
         }
+
         let mut skipped = HashSet::new();
         for batch in Batches::new(Bytes::from(found.chunks.concat())) {
             let batch = batch.unwrap();
@@ -141,6 +143,7 @@ fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
             for begun in aborted.extract_if(.., |entry| entry.first_offset <= batch.last_offset()) {
                 skipped.insert(begun.producer_id);
             }
+
             let records = batch.records(1 << 22).unwrap();
             if batch.is_control() {
                 let markers = records
@@ -154,6 +157,7 @@ fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
                 }
                 continue;
             }
+
             if batch.is_transactional() && skipped.contains(&batch.producer_id) {
                 continue;
             }
@@ -241,14 +245,17 @@ fn the_last_record_of_each_key_stays_at_its_offset() {
         (log.log_start_offset(), log.log_end_offset()),
         (Offset(0), Offset(40))
     );
+
     // What has become small becomes one segment, beside the active one.
     assert_eq!(log.segment_count(), segments);
     assert_eq!(clean(&log, NOW).bytes_after, report.bytes_after);
     assert_eq!(log.segment_count(), 2);
+
     // Now there is nothing left to do, and nothing is written again.
     let writes = fs.writes();
     assert_eq!(clean(&log, NOW).bytes_after, report.bytes_after);
     assert_eq!(fs.writes(), writes);
+
     let path = format!("{DIR}/cleaner-offset-checkpoint");
     let checkpoint = fs
         .files()
@@ -261,6 +268,7 @@ fn the_last_record_of_each_key_stays_at_its_offset() {
         "0\n1\norders 0 40\n"
     );
     manager.shutdown(BrokerEpoch(0)).unwrap();
+
     let (_manager, log) = fresh(&fs.kill(), compacted());
     assert_eq!(offsets(&log), (30..40).collect::<Vec<_>>());
     assert_eq!(
@@ -305,6 +313,7 @@ fn the_cleaner_stops_at_an_open_transaction_and_keeps_markers_that_have_records(
         );
         put_with(&log, builder.transactional(), &[(Some(key), Some("1"))]);
     };
+
     let clean_for_long = |rounds: std::ops::Range<i64>| {
         log.roll(NOW).unwrap();
         for round in rounds {
@@ -313,6 +322,7 @@ fn the_cleaner_stops_at_an_open_transaction_and_keeps_markers_that_have_records(
     };
     put_in_transaction(1, "a");
     end_transaction(&log, 1, 0, true);
+
     // The bytes of a commit marker's key.
     put(&log, "\0\0\0\x01", Some("1"));
     put(&log, "b", Some("1"));
@@ -323,6 +333,7 @@ fn the_cleaner_stops_at_an_open_transaction_and_keeps_markers_that_have_records(
     assert_eq!(records_and_markers(&log), [0, 1, 2, 3, 4, 5]);
     end_transaction(&log, 2, 0, true);
     clean_for_long(4..8);
+
     // The emptied batch at 0 is the last of its producer, so it stays, and its marker with it.
     assert_eq!(records_and_markers(&log), [1, 2, 4, 5, 6]);
 }
@@ -356,11 +367,13 @@ fn a_topic_that_was_not_compacted_loses_its_records_without_keys() {
     log.set_config(compacted());
     assert_eq!(clean(&log, NOW).records_without_key, 30);
     assert_eq!(offsets(&log), [31]);
+
     // And back: what is deleted by age or by request is no part of the log any more.
     log.set_config(config());
     for i in 0..30 {
         put(&log, "a", Some(&format!("{i}")));
     }
+
     log.increment_log_start_offset(Offset(50)).unwrap();
     log.delete_old_segments(NOW).unwrap();
     log.roll(NOW).unwrap();
@@ -393,6 +406,7 @@ impl Writer {
                 self.open.remove(&producer);
                 continue;
             }
+
             let codec = Compression::ALL[self.random.below(5) as usize];
             let mut builder = BatchBuilder::new(codec);
             let count = 1 + self.random.below(5) as i32;
@@ -401,10 +415,12 @@ impl Writer {
                 builder = builder.producer(ProducerId(producer), ProducerEpoch(0), *sequence);
                 *sequence += count;
             }
+
             if producer > 5 {
                 builder = builder.transactional();
                 self.open.insert(producer);
             }
+
             let records: Vec<_> = (0..count)
                 .map(|i| {
                     let key = format!("key {}", self.random.below(15));
@@ -416,6 +432,7 @@ impl Writer {
                     )
                 })
                 .collect();
+
             let records: Vec<_> = records
                 .iter()
                 .map(|(key, value)| (key.as_deref(), value.as_deref()))
@@ -458,6 +475,7 @@ fn a_table_made_of_the_log_never_changes() {
         let mut fs = MemoryFileSystem::new();
         let (mut manager, mut log) = fresh(&fs, compacted());
         let mut writer = Writer::new(seed);
+
         // From room for a few keys to room for all.
         let cleaner = Cleaner::new(ByteCount(160 << writer.random.below(5)), 0.8);
         let mut now_ms = NOW;
@@ -466,12 +484,14 @@ fn a_table_made_of_the_log_never_changes() {
             if writer.random.below(2) == 0 {
                 writer.end_all(&log);
             }
+
             log.roll(now_ms).unwrap();
             let expected = table(&committed(&log, 1 << 20).unwrap());
             let end = log.log_end_offset();
             let stable = log.last_stable_offset();
             let known = producers(&log);
             let mut clean_end = Offset(-1);
+
             loop {
                 let report = clean_with(&cleaner, &log, now_ms).unwrap();
                 let context = format!(
@@ -483,6 +503,7 @@ fn a_table_made_of_the_log_never_changes() {
                     assert_eq!(table(&rows), expected, "{context}, read by {max_bytes}");
                     check_clean(&rows, report.clean_end, &context);
                 }
+
                 assert_eq!(
                     (log.log_end_offset(), log.last_stable_offset()),
                     (end, stable),
@@ -492,11 +513,14 @@ fn a_table_made_of_the_log_never_changes() {
                 if report.clean_end == clean_end {
                     break;
                 }
+
                 assert!(report.clean_end > clean_end, "{context}");
                 clean_end = report.clean_end;
             }
+
             assert!(clean_end <= stable);
             now_ms += DELETE_RETENTION_MS / 2 + 1;
+
             // The batches alone tell what a restart must know.
             manager.shutdown(BrokerEpoch(0)).unwrap();
             fs = fs.kill();
@@ -523,6 +547,7 @@ fn a_producer_that_wrote_only_a_marker_keeps_its_epoch() {
     end_transaction(&log, 7, 1, false);
     put(&log, "b", Some("1"));
     log.roll(NOW).unwrap();
+
     let known = producers(&log);
     assert_eq!(known, [(7, 1, -1, None)]);
     for now_ms in [
@@ -532,10 +557,12 @@ fn a_producer_that_wrote_only_a_marker_keeps_its_epoch() {
     ] {
         clean(&log, now_ms);
     }
+
     assert_eq!(offsets(&log), [2]);
     manager.shutdown(BrokerEpoch(0)).unwrap();
     let fs = fs.kill();
     remove_snapshots(&fs);
+
     let (_manager, log) = fresh(&fs, compacted());
     assert_eq!(producers(&log), known);
 }
@@ -587,11 +614,13 @@ fn crash_while_cleaning(seed: u64, now_ms: i64) -> (Known, Vec<MemoryFileSystem>
     log.flush().unwrap();
     manager.checkpoint_high_watermarks().unwrap();
     manager.checkpoint_recovery_points().unwrap();
+
     let known = Known::of(&log);
     let disks = Disks::default();
     crash_at_every_step(&fs, &disks);
     clean(&log, now_ms);
     fs.stop_interrupting();
+
     let disks = std::mem::take(&mut *disks.lock().unwrap());
     (known, disks)
 }
@@ -618,6 +647,7 @@ fn a_crash_at_any_step_leaves_the_old_or_the_new_state() {
             assert_eq!(Known::of(&log), known, "{context}");
             assert!(unfinished(&fs).is_empty(), "{context}: {:?}", listing(&fs));
             log.set_high_watermark(known.end);
+
             let report = clean(&log, now_ms);
             let rows = committed(&log, 1 << 20).unwrap();
             check_clean(&rows, report.clean_end, &context);
@@ -640,6 +670,7 @@ fn a_crash_while_the_log_is_opened_again_changes_nothing() {
             .enumerate()
             .filter(|(_, fs)| !unfinished(fs).is_empty());
         let mut count = 0;
+
         for (step, fs) in disks.step_by(19) {
             let again = Disks::default();
             crash_at_every_step(&fs, &again);
@@ -680,6 +711,7 @@ fn an_operation_that_fails_costs_no_record() {
                 times: 1,
                 failure,
             });
+
             let cleaned = clean_with(&cleaner(), &log, NOW);
             let goes_on = !manager.describe()[0].offline;
             if cleaned.is_err() && goes_on {
@@ -689,6 +721,7 @@ fn an_operation_that_fails_costs_no_record() {
                     "{context}"
                 );
             }
+
             failures += usize::from(cleaned.is_err());
             for fs in [fs.kill(), fs.crash(skip as u64)] {
                 let (_manager, log) = fresh(&fs, compacted());
@@ -809,6 +842,7 @@ fn aborted_records_are_never_taken_for_committed_ones() {
                     })
                     .unwrap();
                 }
+
                 let builder = BatchBuilder::new(Compression::None).producer(
                     ProducerId(7),
                     ProducerEpoch(0),
@@ -821,6 +855,7 @@ fn aborted_records_are_never_taken_for_committed_ones() {
                 );
                 end_transaction(&log, 7, 0, i % 3 == 0);
             }
+
             log.roll(NOW).unwrap();
             log.flush().unwrap();
             let cleaned = Arc::clone(&log);
@@ -836,9 +871,11 @@ fn aborted_records_are_never_taken_for_committed_ones() {
             if !cleaning.join() {
                 break;
             }
+
             last_step = step;
             assert_eq!(offsets(&log), [18], "step {step}");
         }
+
         // What comes from memory takes no step; the transaction index is always read.
         assert!(last_step > 2, "{last_step} steps");
     }
@@ -859,6 +896,7 @@ fn a_log_that_changes_meanwhile_stays_right() {
             log.delete_old_segments(NOW).unwrap();
         }),
     ];
+
     for (name, change) in changes {
         let mut last_step = 0;
         for step in 0.. {
@@ -910,6 +948,7 @@ fn a_full_disk_costs_nothing_but_the_cleaning() {
         let (manager, log) = small(&fs);
         let before = committed(&log, 1 << 20).unwrap();
         fs.limit_space(Some(fs.used_bytes() + room));
+
         let cleaned = clean_with(&cleaner(), &log, NOW);
         fs.limit_space(None);
         assert!(!manager.describe()[0].offline);
@@ -918,6 +957,7 @@ fn a_full_disk_costs_nothing_but_the_cleaning() {
             table(&before),
             "{room}"
         );
+
         match cleaned {
             Ok(_) => break,
             Err(error) => assert!(
@@ -925,6 +965,7 @@ fn a_full_disk_costs_nothing_but_the_cleaning() {
                 "{error}"
             ),
         }
+
         assert!(
             !listing(&fs).iter().any(|name| name.ends_with(".cleaned")),
             "{room}"
@@ -943,6 +984,7 @@ fn a_damaged_segment_stays_and_so_does_every_later_deletion() {
     for i in 0..40 {
         put(&log, &format!("key {}", i % 10), Some("value"));
     }
+
     put(&log, "key 3", None);
     log.roll(NOW).unwrap();
     log.flush().unwrap();
@@ -952,6 +994,7 @@ fn a_damaged_segment_stays_and_so_does_every_later_deletion() {
         .collect();
     let second: i64 = logs[1][..20].parse().unwrap();
     let third: i64 = logs[2][..20].parse().unwrap();
+
     // In the second batch of the second segment.
     let damaged = fs
         .open(&file(&logs[1]), mainstem_storage::fs::Access::Existing)
@@ -968,6 +1011,7 @@ fn a_damaged_segment_stays_and_so_does_every_later_deletion() {
             size.unwrap().size as u64 + 65,
         )
         .unwrap();
+
     for now_ms in [
         NOW,
         NOW + DELETE_RETENTION_MS,
@@ -992,6 +1036,7 @@ fn a_damaged_segment_stays_and_so_does_every_later_deletion() {
                 Err(error) => panic!("{error}"),
             }
         }
+
         let damaged = (second..third).filter(|offset| *offset != second + 1);
         let newest = (30..41).filter(|offset| *offset != 33);
         assert_eq!(left, damaged.chain(newest).collect::<Vec<_>>());
@@ -1005,6 +1050,7 @@ fn a_batch_that_nobody_can_read_stays() {
     let (_manager, log) = fresh(&fs, compacted());
     put(&log, "a", Some("1"));
     put(&log, "b", Some("1"));
+
     let mut builder = BatchBuilder::new(Compression::None);
     for key in [b"a", b"b"] {
         builder
@@ -1016,6 +1062,7 @@ fn a_batch_that_nobody_can_read_stays() {
             })
             .unwrap();
     }
+
     let mut broken = builder.build().to_vec();
     let last = broken.len() - 1;
     broken[last] = 9;
@@ -1042,6 +1089,7 @@ fn a_batch_larger_than_the_memory_is_cleaned_in_parts() {
             ..compacted()
         },
     );
+
     let value = "v".repeat(50_000);
     let keys: Vec<_> = (0..30).map(|i| format!("key {i}")).collect();
     let records: Vec<_> = keys
@@ -1051,6 +1099,7 @@ fn a_batch_larger_than_the_memory_is_cleaned_in_parts() {
     for compression in [Compression::None, Compression::Zstd] {
         put_with(&log, BatchBuilder::new(compression), &records);
     }
+
     log.roll(NOW).unwrap();
     let cleaner = Cleaner::new(ByteCount(128), 0.9);
     let mut rounds = 0;
@@ -1058,6 +1107,7 @@ fn a_batch_larger_than_the_memory_is_cleaned_in_parts() {
         rounds += 1;
         assert!(rounds < 20);
     }
+
     assert!(rounds > 5);
     assert_eq!(offsets(&log), (30..60).collect::<Vec<_>>());
 }
@@ -1078,6 +1128,7 @@ fn a_cleaning_can_be_stopped() {
                 ControlFlow::Continue(())
             }
         };
+
         let stopped = cleaner().clean(&candidate, NOW, &mut pace);
         assert!(
             matches!(stopped, Err(cleaner::Error::Stopped)),
@@ -1112,6 +1163,7 @@ fn a_folder_that_kafka_compacted_halfway_opens() {
     for i in 0..40 {
         put(&log, "a", Some(&format!("{i}")));
     }
+
     manager.shutdown(BrokerEpoch(0)).unwrap();
     let before = offsets(&fresh(&fs.kill(), compacted()).1);
     let second: i64 = listing(&fs)
@@ -1121,6 +1173,7 @@ fn a_folder_that_kafka_compacted_halfway_opens() {
         .unwrap()[..20]
         .parse()
         .unwrap();
+
     // The marker and all records of the first segment are gone, or all but one.
     let one = Batch::default().stored(5, 0).to_vec();
     let new_state = |left: &[i64]| left.iter().copied().chain(second..42).collect::<Vec<_>>();
@@ -1179,17 +1232,20 @@ fn a_folder_that_kafka_compacted_halfway_opens() {
             fs.rename(&path, &file(&format!("{FIRST}{suffix}.deleted")))
                 .unwrap();
         }
+
         for (suffix, content) in present {
             fs.plant(file(&format!("{FIRST}{suffix}")), content.to_vec());
         }
         let (_manager, log) = fresh(&fs, compacted());
         assert_eq!(offsets(&log), expected, "{present:?}");
+
         let aborted = log.aborted_transactions(Offset(0), Offset::MAX).unwrap();
         assert_eq!(
             aborted.len(),
             usize::from(expected == before),
             "{present:?}"
         );
+
         let is_left = |name: &String| {
             [".cleaned", ".swap", ".deleted"]
                 .iter()

@@ -86,6 +86,7 @@ fn sample(clean: bool) -> Sample {
             ..Batch::by(5, 0, sequence, i % 3 + 1)
         };
         sequence += (i % 3 + 1) as i32;
+
         let info = log
             .append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW))
             .unwrap();
@@ -97,6 +98,7 @@ fn sample(clean: bool) -> Sample {
             let (base, bytes) = abort(&log, epoch);
             batches.insert(base, bytes);
         }
+
         if i == 45 {
             log.set_high_watermark(log.log_end_offset());
             log.increment_log_start_offset(Offset(2)).unwrap();
@@ -107,12 +109,14 @@ fn sample(clean: bool) -> Sample {
             flushed = log.log_end_offset().0;
         }
     }
+
     let end = log.log_end_offset().0;
     log.set_high_watermark(Offset(end));
     if clean {
         manager.shutdown(BrokerEpoch(1)).unwrap();
         flushed = end;
     }
+
     Sample {
         fs: fs.kill(),
         batches,
@@ -140,6 +144,7 @@ fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
             marker,
         )
     };
+
     let origin = mainstem_storage::AppendOrigin::Coordinator;
     let append = Append {
         origin,
@@ -262,6 +267,7 @@ fn check(
                 .filter(|(_, from, to)| !damage.spares(*from, *to))
                 .map(|(base, ..)| *base),
         );
+
         let doubled = places
             .last()
             .filter(|_| damage == Damage::Doubled)
@@ -391,6 +397,7 @@ fn a_search_by_time_passes_over_damage() {
     for i in 0..30 {
         append(&log, Batch::at(NOW + i)).unwrap();
     }
+
     let second = read_from(&log, 0).unwrap().next_offset;
     // The first and the last batch of each segment.
     for name in listing(&fs).iter().filter(|name| name.ends_with(".log")) {
@@ -400,6 +407,7 @@ fn a_search_by_time_passes_over_damage() {
         }
         overwrite(&fs, name, &bytes);
     }
+
     let first_from = |timestamp| log.offset_for_timestamp(timestamp).unwrap().unwrap().offset;
     for is_known in [false, true] {
         assert_eq!(first_from(0), Offset(1), "{is_known}");
@@ -439,6 +447,7 @@ fn one_damaged_file_costs_no_more_than_what_was_hit() {
                 .to_owned();
             kinds.entry(kind).or_default().push(file);
         }
+
         assert!(kinds.len() >= 9, "{:?}", kinds.keys());
         for case in 0..cases(60) {
             let readers: [Reader; 2] = if case % 2 == 0 {

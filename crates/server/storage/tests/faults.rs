@@ -52,6 +52,7 @@ fn a_full_disk_fails_the_append_and_nothing_else() {
         append(log, Batch::by(7, 0, 0, 2)).unwrap();
         let producers = log.active_producers();
         let size = log.size_in_bytes();
+
         // A part of the batch fits.
         for room in [0, 30, 70] {
             fs.limit_space(Some(fs.used_bytes() + room));
@@ -66,12 +67,15 @@ fn a_full_disk_fails_the_append_and_nothing_else() {
             assert_eq!(log.active_producers(), producers);
             assert_eq!(read_all(log, 0).unwrap(), [0, 1, 2, 3]);
         }
+
         assert!(!manager.describe()[0].offline);
         fs.limit_space(None);
+
         // The same batch again is no duplicate.
         assert!(!append(log, Batch::by(7, 0, 2, 1)).unwrap().duplicate);
         append_many(log, 20);
         assert_eq!(read_all(log, 0).unwrap().len(), 25);
+
         let after = fs.kill();
         let (_manager, log) = fresh(&after, config());
         assert_eq!(log.log_end_offset(), Offset(26));
@@ -91,6 +95,7 @@ fn batches_of_one_write_fail_together() {
             Batch::by(7, 0, 0, 2),
         ];
         fs.limit_space(Some(fs.used_bytes() + 30));
+
         let results = append_all(log, &batches);
         assert!(
             results[..3]
@@ -101,6 +106,7 @@ fn batches_of_one_write_fail_together() {
         assert_eq!(results[3].as_ref().unwrap().first_offset, Offset(3));
         assert_eq!(log.active_producers(), producers);
         fs.limit_space(None);
+
         let results = append_all(log, &batches);
         let offsets = results
             .into_iter()
@@ -192,6 +198,7 @@ fn an_error_takes_the_directory_offline() {
                 times: 99,
                 ..fault(operation, suffix, Failure::Error(ErrorKind::Other))
             });
+
             let failed = if operation == Operation::Open {
                 log.roll(NOW).err()
             } else {
@@ -231,17 +238,20 @@ fn a_failed_flush_is_not_tried_again() {
             ".log",
             Failure::Error(ErrorKind::Other),
         ));
+
         let syncs = fs.syncs();
         let (done, outcome) = mpsc::channel();
         for up_to in [Offset(2), Offset(3)] {
             let done = done.clone();
             log.request_flush(up_to, Box::new(move |result| done.send(result).unwrap()));
         }
+
         for _ in 0..2 {
             assert!(is_offline(
                 &outcome.recv_timeout(Duration::from_secs(10)).unwrap()
             ));
         }
+
         assert!(is_offline(&log.flush()));
         assert_eq!((fs.syncs(), log.flushed_offset()), (syncs, Offset(0)));
     });
@@ -302,6 +312,7 @@ fn with_flush_an_append_is_durable_when_it_says_so() {
     };
     let (_manager, log) = fresh(&fs, config);
     let mut acknowledged = Offset::ZERO;
+
     for i in 0..100 {
         let info = append(&log, Batch::by(1, 0, i, 1)).unwrap();
         assert!(!info.durable);
@@ -318,6 +329,7 @@ fn with_flush_an_append_is_durable_when_it_says_so() {
             acknowledged = info.last_offset.next();
             assert!(log.durable_end_offset() >= acknowledged);
         }
+
         if i % 13 == 0 {
             let crashed = fs.crash(i as u64);
             let (_manager, log) = fresh(&crashed, config);
@@ -340,12 +352,14 @@ fn after_a_restart_what_is_there_is_durable() {
     };
     let (_manager, log) = fresh(&fs, config);
     append_many(&log, 5);
+
     let after = fs.kill();
     let (_manager, log) = fresh(&after, config);
     assert_eq!(
         (log.durable_end_offset(), log.recovery_point()),
         (Offset(5), Offset(0))
     );
+
     let crashed = after.crash(1);
     let (_manager, log) = fresh(&crashed, config);
     assert_eq!(log.log_end_offset(), Offset(5));
@@ -408,6 +422,7 @@ fn one_flush_serves_all_who_wait() {
                 Box::new(move |result| done.send(result).unwrap()),
             );
         }
+
         drop(done);
         assert!(outcome.iter().all(|result| result.is_ok()));
         assert!(fs.syncs() - before < 100_000, "{}", fs.syncs() - before);

@@ -110,6 +110,7 @@ fn what_a_kill_cannot_do_counts_as_a_loss() {
         None,
         "the last batch is gone",
     );
+
     let (manager, log) = fresh(&zeroed(last / 5 * 3..last / 5 * 4), LogConfig::default());
     assert_eq!(
         manager.previous_broker_epoch(),
@@ -155,6 +156,7 @@ fn every_directory_must_have_been_there() {
         };
         try_open(options, LogConfig::default()).unwrap()
     };
+
     let manager = start(&fs, &["/a", "/b"]);
     manager.begin_run(BrokerEpoch(17));
     assert_eq!(
@@ -166,6 +168,7 @@ fn every_directory_must_have_been_there() {
         None,
         "one is new"
     );
+
     let after = fs.kill();
     after
         .remove_file(Path::new("/b/.mainstem-last-run"))

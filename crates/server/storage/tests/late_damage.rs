@@ -28,6 +28,7 @@ fn stopped(stop: Stop, batch: Batch) -> (MemoryFileSystem, Vec<u8>) {
     let (manager, log) = fresh(&fs, with(Durability::Flush));
     manager.begin_run(BrokerEpoch(1));
     assert!(append_all(&log, &[batch; 10]).iter().all(Result::is_ok));
+
     let (done, flushed) = std::sync::mpsc::channel();
     log.request_flush(
         log.log_end_offset(),
@@ -69,6 +70,7 @@ fn one_wrong_bit_costs_one_batch_and_no_offset() {
     ] {
         let (fs, whole) = stopped(stop, Batch::of(2));
         let size = whole.len() / 10;
+
         // The offset, the leader epoch and the magic are corrected or not covered by any checksum.
         for (batch, byte) in [0, 3, 8, 9]
             .into_iter()
@@ -79,11 +81,13 @@ fn one_wrong_bit_costs_one_batch_and_no_offset() {
             let mut bytes = whole.clone();
             bytes[batch * size + byte] ^= 0x10;
             fs.plant(file(LOG), bytes);
+
             let (manager, log) = fresh(&fs, with(durability));
             let offset = batch as i64 * 2;
             assert!(log.log_end_offset() >= Offset(20), "{context}: {log:?}");
             assert_eq!(unreadable(&log, 2), [offset], "{context}");
             assert_eq!(manager.previous_broker_epoch(), None, "{context}");
+
             let damage = log.damage();
             assert_eq!(
                 (damage.damaged_places, damage.first_damaged_offset),
@@ -126,6 +130,7 @@ fn a_sector_of_zeros_after_a_power_cut_is_a_hole() {
             ..Batch::default()
         },
     );
+
     let size = whole.len() / 10;
     let next_sector = |position: usize| (position + 1).next_multiple_of(512);
     for zeros in [
@@ -222,11 +227,13 @@ fn empty_batches_lead_to_the_end_of_a_log_that_has_lost_it() {
         ))
         .unwrap();
     }
+
     manager.shutdown(BrokerEpoch(1)).unwrap();
     fs.plant(
         file(LOG),
         content(&fs, LOG)[..3 * Batch::default().bytes().len()].to_vec(),
     );
+
     let (_manager, log) = fresh(&fs, LogConfig::default());
     log.append_as_leader(Append::new(Batch::default().bytes(), LeaderEpoch(3), NOW))
         .unwrap();
@@ -262,6 +269,7 @@ fn deleted_records_stay_deleted_when_their_checkpoint_is_lost() {
     log.set_high_watermark(Offset(10));
     log.increment_log_start_offset(Offset(7)).unwrap();
     manager.shutdown(BrokerEpoch(1)).unwrap();
+
     for content in [
         None,
         Some(""),

@@ -36,6 +36,7 @@ fn every_offset_is_found_in_its_batch() {
             assert_eq!(info.last_offset - info.first_offset, i % 7);
             bases.push(info.first_offset.0);
         }
+
         assert!(log.segment_count() > 10);
         assert_eq!(read_all(log, 0).unwrap(), bases);
         for offset in 0..log.log_end_offset().0 {
@@ -69,6 +70,7 @@ fn reads_keep_to_their_bounds() {
                 )
             })
         };
+
         for (from, max_bytes, upper_bound, min_one, expected) in [
             (0, 1000, 5, true, (5, 5, false)),
             (0, 1000, 3, true, (3, 3, false)),
@@ -87,6 +89,7 @@ fn reads_keep_to_their_bounds() {
                 "{from} {max_bytes} {upper_bound} {min_one}"
             );
         }
+
         for from in [-1, 6] {
             assert!(matches!(
                 read(from, 1000, 5, true),
@@ -111,6 +114,7 @@ fn batches_of_one_call_share_a_write_and_nothing_else() {
             Batch::by(1, 0, 0, 3),
         ],
     );
+
     let offsets: Vec<_> = results
         .iter()
         .map(|result| result.as_ref().ok().map(|info| info.first_offset.0))
@@ -122,6 +126,7 @@ fn batches_of_one_call_share_a_write_and_nothing_else() {
     ));
     assert!(results[4].as_ref().unwrap().duplicate);
     assert_eq!(fs.writes() - writes, 1);
+
     // A segment has its own write.
     let results = append_all(
         &log,
@@ -251,11 +256,13 @@ fn a_batch_sent_twice_is_stored_once() {
                 (Offset(3 + i64::from(i) * 2), false)
             );
         }
+
         let again = append(log, Batch::by(9, 0, 4, 2)).unwrap();
         assert_eq!(
             (again.first_offset, again.last_offset, again.duplicate),
             (Offset(7), Offset(8), true)
         );
+
         let old = append(log, Batch::by(9, 0, 0, 2)).unwrap_err();
         assert!(matches!(
             old,
@@ -265,12 +272,14 @@ fn a_batch_sent_twice_is_stored_once() {
                 ..
             })
         ));
+
         let zombie =
             append(log, Batch::by(9, 1, 0, 2)).and_then(|_| append(log, Batch::by(9, 0, 12, 2)));
         assert!(matches!(
             zombie,
             Err(Error::Producer(ProducerError::InvalidProducerEpoch { .. }))
         ));
+
         let unknown = Append {
             first_sequence: FirstSequence::Zero,
             ..Append::new(Batch::by(10, 0, 3, 1).bytes(), LeaderEpoch(0), NOW)
@@ -366,6 +375,7 @@ fn records_are_found_by_time() {
             )
             .unwrap();
         }
+
         let time_of = |offset: i64| {
             let batch = offset / 3;
             if batch % 5 == 4 {
@@ -374,6 +384,7 @@ fn records_are_found_by_time() {
                 batch * 10 + offset % 3
             }
         };
+
         for timestamp in 0..600 {
             let expected = (0..180).find(|offset| time_of(*offset) >= timestamp);
             let found = log.offset_for_timestamp(timestamp).unwrap();
@@ -388,6 +399,7 @@ fn records_are_found_by_time() {
                 "time {timestamp}"
             );
         }
+
         let newest = log.max_timestamp().unwrap().unwrap();
         assert_eq!(
             (newest.offset, newest.timestamp, newest.leader_epoch),
@@ -423,6 +435,7 @@ fn a_search_by_time_passes_over_what_cannot_be_read() {
         append(log, Batch::at(100)).unwrap();
         damaged(200);
         append(log, Batch::at(300)).unwrap();
+
         for (timestamp, expected) in [(100, Some(0)), (101, Some(3)), (300, Some(3)), (301, None)] {
             let found = log.offset_for_timestamp(timestamp).unwrap();
             assert_eq!(
@@ -431,8 +444,10 @@ fn a_search_by_time_passes_over_what_cannot_be_read() {
                 "time {timestamp}"
             );
         }
+
         damaged(400);
         assert_eq!(log.offset_for_timestamp(301).unwrap(), None);
+
         // Here the header is all that is known.
         let newest = log.max_timestamp().unwrap().unwrap();
         assert_eq!((newest.offset, newest.timestamp), (Offset(4), 401));
@@ -568,6 +583,7 @@ fn truncation_takes_back_whole_batches() {
             );
             assert!(!log.truncate_to(target.max(Offset(end))).unwrap());
         }
+
         // Times are known still.
         assert_eq!(log.max_timestamp().unwrap().unwrap().offset, Offset(2));
         log.truncate_fully_and_start_at(Offset(500)).unwrap();
@@ -636,6 +652,7 @@ fn old_segments_go_by_age_size_and_start() {
             "nothing is replicated"
         );
         log.set_high_watermark(Offset(60));
+
         let deleted = log.delete_old_segments(NOW + 900).unwrap();
         assert!(deleted > 1 && deleted < segments);
         let start = log.log_start_offset();
@@ -645,6 +662,7 @@ fn old_segments_go_by_age_size_and_start() {
             read_from(log, 0),
             Err(Error::OffsetOutOfRange { .. })
         ));
+
         // The active one goes as well, once all of it is old.
         log.delete_old_segments(NOW + 10_000).unwrap();
         assert_eq!(
@@ -656,6 +674,7 @@ fn old_segments_go_by_age_size_and_start() {
             (Offset(60), Offset(60), 0)
         );
     });
+
     let by_size = LogConfig {
         retention_bytes: Some(base::ByteCount(3000)),
         ..config()
@@ -670,6 +689,7 @@ fn old_segments_go_by_age_size_and_start() {
             log.size_in_bytes()
         );
     });
+
     let none = LogConfig {
         delete: false,
         ..config()
@@ -722,6 +742,7 @@ fn a_segment_is_as_old_as_its_youngest_record() {
         retention_ms: Some(Duration::from_millis(500)),
         ..config()
     };
+
     // When records are appended, their times, and until when they stay.
     for (appended, times, stays_until) in [
         ([NOW, NOW + 400], [NOW, NOW + 400], NOW + 900),
@@ -737,10 +758,12 @@ fn a_segment_is_as_old_as_its_youngest_record() {
                 let append = Append::new(Batch::at(timestamp).bytes(), LeaderEpoch(0), now_ms);
                 log.append_as_leader(append).unwrap();
             }
+
             log.set_high_watermark(Offset(2));
             if is_closed {
                 log.roll(NOW + 450).unwrap();
             }
+
             let context = format!("{times:?}, closed: {is_closed}");
             assert_eq!(
                 log.delete_old_segments(stays_until).unwrap(),

@@ -52,6 +52,7 @@ fn answers(log: &Log) -> Answers {
                 .iter()
                 .any(|entry| entry.producer_id == batch.producer_id)
     };
+
     let by_time = (0..40).map(|time| log.offset_for_timestamp(NOW + time).unwrap());
     Answers {
         offsets: [start, log.last_stable_offset(), end],
@@ -97,6 +98,7 @@ fn transact(log: &Log, numbers: std::ops::Range<i32>) {
             .unwrap();
         log.append_as_leader(Append::new(builder.build(), epoch, NOW))
             .unwrap();
+
         let placement = Placement {
             base_offset: Offset::ZERO,
             partition_leader_epoch: epoch,
@@ -154,6 +156,7 @@ impl Sample {
         let (manager, log) = fresh(&fs, config);
         transact(&log, 0..17);
         manager.shutdown(BrokerEpoch(1)).unwrap();
+
         let older = fs.files().into_iter().collect();
         let (manager, log) = fresh(&fs, config);
         manager.begin_run(BrokerEpoch(2));
@@ -165,6 +168,7 @@ impl Sample {
             fs.remove_file("/data/.kafka_cleanshutdown".as_ref())
                 .unwrap();
         }
+
         let leader = fresh(&fs.kill(), config);
         Self {
             expected: answers(&leader.1),
@@ -186,6 +190,7 @@ impl Sample {
             };
             Bytes::from(self.leader.1.read(read).unwrap().chunks.concat())
         };
+
         for round in 0.. {
             assert!(
                 round < 200,
@@ -202,6 +207,7 @@ impl Sample {
                 ),
             }
         }
+
         log.set_high_watermark(log.log_end_offset());
         log.increment_log_start_offset(self.leader.1.log_start_offset())
             .unwrap();
@@ -212,6 +218,7 @@ impl Sample {
         let fs = self.fs.kill();
         accident(&fs);
         let (manager, log) = fresh(&fs, self.config);
+
         // Damage within a segment is found by whoever reads it.
         let _ = read_all(&log, log.log_start_offset().0);
         let gap = log.first_gap().unwrap();
@@ -222,6 +229,7 @@ impl Sample {
         if gap.is_some() {
             self.repair(&log);
         }
+
         assert_eq!(answers(&log), self.expected, "{what}");
         manager.shutdown(BrokerEpoch(3)).unwrap();
         let (_manager, log) = fresh(&fs, self.config);
@@ -293,6 +301,7 @@ fn harm_each_file(is_compacted: bool, is_orderly: bool) {
                 .get(&path)
                 .map(|older| ("older".to_owned(), Some(older.clone()))),
         );
+
         for _ in 0..cases(2).min(content.len() as u64) {
             let at = random.below(content.len() as u64) as usize;
             let mut changed = content.clone();
@@ -303,6 +312,7 @@ fn harm_each_file(is_compacted: bool, is_orderly: bool) {
                 (format!("changed at {at}"), Some(changed)),
             ]);
         }
+
         for (how, content) in variants {
             let what = format!(
                 "{} {how}, compacted: {}, orderly: {is_orderly}",
@@ -366,6 +376,7 @@ fn lost_segments_and_folders_are_gaps() {
                 );
             }
         }
+
         let rename = |fs: &MemoryFileSystem| {
             fs.rename(
                 Path::new("/data/orders-0"),
@@ -378,6 +389,7 @@ fn lost_segments_and_folders_are_gaps() {
                 .check("the folder under another name", rename)
                 .is_some()
         );
+
         if is_orderly {
             let leave_stray = |fs: &MemoryFileSystem| {
                 fs.create_folder(Path::new(&format!("/data/orders-0.{:032}-stray", 7)))
@@ -390,6 +402,7 @@ fn lost_segments_and_folders_are_gaps() {
                     .is_some()
             );
         }
+
         assert!(
             sample
                 .check("all segments", |fs| remove(fs, "0000"))
@@ -462,6 +475,7 @@ fn the_scrubber_and_the_cleaner_compare_an_index_of_unknown_origin_with_the_mark
             .for_each(|name| remove(&fs, name));
         fresh(&fs, compacted)
     };
+
     let (manager, log) = open();
     scrub(&manager);
     assert_eq!(answers(&log), sample.expected);
@@ -486,6 +500,7 @@ fn files_that_go_while_the_log_is_open_cost_no_log_directory() {
             .write_at(&[std::io::IoSlice::new(&[7])], 9)
             .unwrap();
     }
+
     assert_eq!(answers(&log), sample.expected);
     sample.segments()[..2]
         .iter()
@@ -537,6 +552,7 @@ fn a_crash_during_a_repair_or_retention_loses_and_invents_nothing() {
         sample.fs = crashed;
         sample.check(&format!("crash {number}"), |_| {});
     }
+
     for crashed in fs.crashes_during(1, || {
         assert!(log.delete_old_segments(i64::MAX).unwrap() > 0)
     }) {
@@ -558,6 +574,7 @@ fn an_active_segment_that_is_removed_is_a_gap_for_whoever_comes_first() {
             )
         },
     ];
+
     for names in [active.clone(), format!("{active}.log")] {
         for find in finders {
             let fs = sample.fs.kill();
@@ -571,6 +588,7 @@ fn an_active_segment_that_is_removed_is_a_gap_for_whoever_comes_first() {
             remove(&fs, &names);
             close_idle_files(&manager);
             find(&manager, &log);
+
             let gap = Some(Gap {
                 from: Offset(active.parse().unwrap()),
                 to: Offset(72),

@@ -70,6 +70,7 @@ fn a_log_is_known_by_its_topic_id() {
     assert_eq!(create_at(&manager, "t", 0, None).topic_id(), None);
     assert_eq!(create_at(&manager, "t", 0, Some(id)).topic_id(), Some(id));
     assert_eq!(create_at(&manager, "t", 0, Some(id)).topic_id(), Some(id));
+
     let other = CreateLog {
         partition: TopicPartition::new("t", 0),
         topic_id: Some(TopicId(uuid(8))),
@@ -158,6 +159,7 @@ fn a_damaged_topic_id_is_written_anew() {
         append_many(&create_at(&manager, "t", 0, Some(id)), 3);
         manager.shutdown(BrokerEpoch(1)).unwrap();
         fs.plant("/data/t-0/partition.metadata", content.into());
+
         let manager = open(&fs, config());
         assert!(manager.broken_logs().is_empty());
         let log = create_at(&manager, "t", 0, Some(id));
@@ -190,6 +192,7 @@ fn a_new_log_has_nothing_of_a_deleted_one() {
         manager.checkpoint_high_watermarks().unwrap();
         manager.persist_log_starts(&[log]).unwrap();
     };
+
     for starts_between in [false, true] {
         let mut fs = MemoryFileSystem::new();
         let mut manager = open(&fs, config());
@@ -199,6 +202,7 @@ fn a_new_log_has_nothing_of_a_deleted_one() {
             fs = fs.kill();
             manager = open(&fs, config());
         }
+
         append_many(&create(&manager, config()), 30);
         let manager = open(&fs.kill(), config());
         let log = manager.get(&partition()).unwrap();
@@ -224,6 +228,7 @@ fn a_log_may_be_deleted_while_checkpoints_are_written() {
         )
         .unwrap();
     };
+
     for step in 0.. {
         let fs = MemoryFileSystem::new();
         let manager = Arc::new(open(&fs, config()));
@@ -231,6 +236,7 @@ fn a_log_may_be_deleted_while_checkpoints_are_written() {
             create(&manager, config()),
             create_at(&manager, "other", 0, None),
         ];
+
         for log in &logs {
             fill(log, 50);
             log.set_high_watermark(Offset(50));
@@ -238,6 +244,7 @@ fn a_log_may_be_deleted_while_checkpoints_are_written() {
             // A deletion waits while a manifest is written, and here it runs on the same thread.
             log.flush().unwrap();
         }
+
         fs.interrupt(step, {
             let manager = Arc::clone(&manager);
             move || manager.delete(&partition(), NOW).unwrap()
@@ -247,6 +254,7 @@ fn a_log_may_be_deleted_while_checkpoints_are_written() {
             assert!(step > 3, "{step} steps");
             return;
         }
+
         fill(&create(&manager, config()), 30);
         let manager = open(&fs.kill(), config());
         let log = manager.get(&partition()).unwrap();
@@ -326,10 +334,12 @@ fn a_segments_files_are_kafkas() {
             ..config()
         },
     );
+
     let size = Batch::default().bytes().len() as u32;
     for i in 0..4 {
         append(&log, Batch::at(NOW + i)).unwrap();
     }
+
     manager.shutdown(BrokerEpoch(5)).unwrap();
     let content = |name: &str| {
         fs.files()
@@ -338,6 +348,7 @@ fn a_segments_files_are_kafkas() {
             .unwrap()
             .1
     };
+
     // An entry before the first batch after more than 100 bytes: the third and so on, by last offset and position.
     assert_eq!(size, 88);
     let offsets: Vec<u8> = [(2u32, 176u32)]
@@ -345,17 +356,20 @@ fn a_segments_files_are_kafkas() {
         .flat_map(|(offset, at)| [offset.to_be_bytes(), at.to_be_bytes()].concat())
         .collect();
     assert_eq!(content("00000000000000000000.index"), offsets);
+
     let times: Vec<u8> = [(NOW + 2, 2u32), (NOW + 3, 3)]
         .iter()
         .flat_map(|(time, offset)| [&time.to_be_bytes()[..], &offset.to_be_bytes()].concat())
         .collect();
     assert_eq!(content("00000000000000000000.timeindex"), times);
+
     let log_file = content("00000000000000000000.log");
     assert_eq!(log_file.len(), 4 * size as usize);
     let expected: Vec<u8> = (0..4)
         .flat_map(|i| Batch::at(NOW + i).stored(i, 0))
         .collect();
     assert_eq!(log_file, expected);
+
     let root = String::from_utf8(
         fs.files()
             .into_iter()
@@ -378,6 +392,7 @@ fn a_broken_index_is_not_believed() {
     append_many(&log, 60);
     manager.shutdown(BrokerEpoch(0)).unwrap();
     drop((manager, log));
+
     for (path, mut content) in fs.files() {
         if path.extension().is_some_and(|kind| kind == "index") && content.len() >= 16 {
             // Positions inside of batches.
@@ -385,6 +400,7 @@ fn a_broken_index_is_not_believed() {
             fs.plant(path, content);
         }
     }
+
     let manager = try_open(options(), config()).unwrap();
     let log = manager.get(&partition()).unwrap();
     for offset in 0..60 {
@@ -414,6 +430,7 @@ fn idle_logs_hold_no_descriptor() {
     for i in 0..100 {
         append_many(&create_at(&manager, "t", i, None), 3);
     }
+
     assert!(
         open_descriptors(directory.path()) <= 32,
         "{}",
@@ -426,6 +443,7 @@ fn idle_logs_hold_no_descriptor() {
         let log = create_at(&manager, "t", i, None);
         assert_eq!(read_all(&log, 0).unwrap(), [0, 1, 2]);
     }
+
     drop(manager);
     assert_eq!(open_descriptors(directory.path()), 0);
 }
@@ -440,6 +458,7 @@ fn a_real_disk_keeps_what_is_written() {
     assert!(manager.describe()[0].total_bytes >= manager.describe()[0].usable_bytes);
     manager.shutdown(BrokerEpoch(9)).unwrap();
     drop((manager, log));
+
     let manager = try_open(
         StorageOptions {
             tail_cache: base::ByteCount(0),
@@ -448,6 +467,7 @@ fn a_real_disk_keeps_what_is_written() {
         config(),
     )
     .unwrap();
+
     let log = manager.get(&TopicPartition::new("t", 0)).unwrap();
     assert_eq!(
         (log.topic_id(), manager.previous_broker_epoch()),
@@ -500,6 +520,7 @@ fn threads_share_one_log() {
             }
             offsets
         };
+
         // Readers, a roller, and retention that has nothing to do.
         for _ in 0..2 {
             scope.spawn(|| {
@@ -513,6 +534,7 @@ fn threads_share_one_log() {
                 }
             });
         }
+
         let writers: Vec<_> = (1..=THREADS)
             .map(|id| scope.spawn(move || write(id)))
             .collect();

@@ -120,6 +120,7 @@ fn a_log_moves_while_it_is_written_truncated_and_shortened() {
                     .is_ok()
                 ),
             }
+
             let before = (
                 bytes_of(&log),
                 log.log_start_offset(),
@@ -181,6 +182,7 @@ fn a_crash_at_any_step_leaves_one_whole_log() {
         if fs.stop_interrupting() {
             break;
         }
+
         for fs in disks.recv().unwrap() {
             promoted += usize::from(folders(&fs)[..2] == ["delete", "future"]);
             let manager = open_all(&fs);
@@ -221,6 +223,7 @@ fn a_failure_at_any_step_loses_nothing() {
             {
                 continue;
             }
+
             let context = format!("{operation:?} {skip} fails with {failure:?}");
             let (fs, manager, log, ids) = sample();
             let before = bytes_of(&log).len();
@@ -232,6 +235,7 @@ fn a_failure_at_any_step_loses_nothing() {
             });
             while finish(&manager) == MoveProgress::Paused {}
             fs.repair();
+
             let is_stored = append(&log, Batch::default()).is_ok() && log.flush().is_ok();
             let after = open_all(&fs.crash(skip as u64)).get(&partition()).unwrap();
             let expected = before + usize::from(is_stored) * Batch::default().bytes().len();
@@ -254,11 +258,13 @@ fn a_move_is_cancelled_by_another_one_and_by_a_deletion() {
         manager.maintain(NOW);
         assert_eq!(folders(&fs), expected, "to {target}");
     }
+
     manager.move_log(&partition(), ids[1]).unwrap();
     manager.continue_move(&partition(), 900, NOW);
     let [moving] = &manager.moves()[..] else {
         panic!("one log moves")
     };
+
     assert!(
         moving.target == ids[1]
             && moving.size_in_bytes > 0
@@ -302,6 +308,7 @@ fn a_log_that_does_not_exist_is_made_where_it_was_wanted() {
         manager.move_log(&other, ids[0]),
         Err(Error::NoLog(_))
     ));
+
     let create = CreateLog {
         partition: other,
         topic_id: None,
@@ -331,12 +338,14 @@ fn a_log_with_the_longest_name_goes_on_moving_after_a_restart() {
         MoveProgress::Copied(10)
     );
     manager.shutdown(BrokerEpoch(1)).unwrap();
+
     // Kafka would take a part of a batch for whole.
     assert!(
         !fs.files()
             .iter()
             .any(|(path, _)| path.to_string_lossy().contains("-future"))
     );
+
     let manager = open_all(&fs);
     assert!(matches!(
         manager.continue_move(&long, 1 << 20, NOW),
@@ -376,12 +385,14 @@ fn compaction_waits_for_the_move_and_gives_way_to_it() {
         delete_retention: Duration::ZERO,
     };
     let cleaner = Cleaner::new(ByteCount::mib(1), 0.9);
+
     for steps in 0.. {
         let (_fs, manager, log, ids) = sample();
         log.set_config(LogConfig {
             compact: true,
             ..config()
         });
+
         let size = log.size_in_bytes();
         let candidate = || Candidate::of(&log, rules, NOW).unwrap().unwrap();
         let mut step = 0;
@@ -394,10 +405,12 @@ fn compaction_waits_for_the_move_and_gives_way_to_it() {
             step += 1;
             ControlFlow::Continue(())
         };
+
         let cleaned = cleaner.clean(&candidate(), NOW, &mut move_in_between);
         if log.directory_id() == ids[0] {
             break;
         }
+
         assert!(
             matches!(cleaned, Ok(_) | Err(cleaner::Error::Disturbed)),
             "{steps}: {cleaned:?}"

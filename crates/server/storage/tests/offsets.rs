@@ -80,6 +80,7 @@ fn sample(left: Left) -> Sample {
     for i in 0..18 {
         append(&log, Batch::of(i % 3 + 1)).unwrap();
     }
+
     let batches = stored(&log);
     match left {
         Left::Unflushed => {}
@@ -89,6 +90,7 @@ fn sample(left: Left) -> Sample {
         }
         Left::InOrder => manager.shutdown(BrokerEpoch(1)).unwrap(),
     }
+
     let fs = fs.kill();
     if left == Left::Unflushed {
         // What was flushed in the background meanwhile is not looked at like this.
@@ -97,6 +99,7 @@ fn sample(left: Left) -> Sample {
             b"0\n0\n".to_vec(),
         );
     }
+
     let is_segment = |(path, content): &(PathBuf, Vec<u8>)| {
         path.extension().is_some_and(|kind| kind == "log") && !content.is_empty()
     };
@@ -116,6 +119,7 @@ fn neighbours_put_it_right() {
         batches,
         segments,
     } = sample(Left::Unflushed);
+
     // Behind the last two, nothing tells.
     let last = *batches.keys().nth_back(1).unwrap();
     for (path, content) in &segments {
@@ -157,12 +161,14 @@ fn neighbours_put_it_right_in_what_was_flushed() {
                 for (i, bit) in BITS.into_iter().enumerate() {
                     let mut damaged = content.clone();
                     damaged[at + 7 - bit / 8] ^= 1 << (bit % 8);
+
                     // Also for one who begins at the batch, or in it.
                     for from in [0, offset, next - 1] {
                         let context =
                             format!("bit {bit} of offset {offset}, from {from}, {left:?}");
                         let fs = fs.kill();
                         fs.plant(path, damaged.clone());
+
                         let (_manager, log) = fresh(&fs, config());
                         let reader: Reader = if i % 2 == 0 { read_from } else { sent_from };
                         let first = batches
@@ -269,6 +275,7 @@ fn a_follower_asks_where_a_gap_leaves_a_doubt() {
     for offset in [0, 3, 10, 20, 21, 30] {
         batches.insert(offset, Batch::default().stored(offset, 0));
     }
+
     let fs = MemoryFileSystem::new();
     let (_manager, log) = fresh(&fs, config());
     log.append_as_follower(
@@ -280,12 +287,14 @@ fn a_follower_asks_where_a_gap_leaves_a_doubt() {
         NOW,
     )
     .unwrap();
+
     let fs = fs.kill();
     let name = listing(&fs)
         .into_iter()
         .find(|name| name.ends_with(".log"))
         .unwrap();
     let content = content(&fs, &name);
+
     for (offset, at) in places(&content) {
         for bit in BITS {
             let context = format!("bit {bit} of offset {offset}");
@@ -293,8 +302,10 @@ fn a_follower_asks_where_a_gap_leaves_a_doubt() {
             damaged[at + 7 - bit / 8] ^= 1 << (bit % 8);
             let fs = fs.kill();
             overwrite(&fs, &name, &damaged);
+
             let (_manager, log) = fresh(&fs, config());
             let found = stored(&log);
+
             // Where the offset stays between those of its neighbours, nobody can see it.
             let changed = offset ^ (1 << bit);
             let below = batches
@@ -309,6 +320,7 @@ fn a_follower_asks_where_a_gap_leaves_a_doubt() {
                 assert!(found.contains_key(&changed), "{context}");
                 continue;
             }
+
             follow(&log, &batches);
             assert_eq!(stored(&log), batches, "{context}");
         }

@@ -98,6 +98,7 @@ fn fill(log: &Log, value_bytes: usize) {
             },
         )
         .unwrap();
+
         if i % 4 == 0 {
             let at = Placement {
                 base_offset: Offset(0),
@@ -172,10 +173,12 @@ fn a_reader_finds_all_as_it_was_or_all_as_it_is() {
                     let log = Arc::clone(&log);
                     move || change(&manager, &log)
                 });
+
                 let found = look(&log);
                 if fs.stop_interrupting() {
                     break;
                 }
+
                 let offline = manager.describe()[0].offline;
                 if offline || found != before && found != after {
                     wrong.push(format!(

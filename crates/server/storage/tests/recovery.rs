@@ -43,6 +43,7 @@ impl Model {
                 "{context}: batch at {base}"
             );
         }
+
         assert!(
             left.keys().all(|base| self.batches.contains_key(base)),
             "{context}: {:?}",
@@ -150,11 +151,13 @@ fn live(
                 batch
             };
             *sequence += records as i32;
+
             let epoch = (model.end / 50) as i32;
             let info = log
                 .append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW))
                 .unwrap();
             assert_eq!(info.first_offset, Offset(model.end));
+
             let base = model.end;
             model.end = info.last_offset.0 + 1;
             model.batches.insert(base, batch.stored(base, epoch));
@@ -171,6 +174,7 @@ fn check(log: &Log, model: &Model, least: i64, context: &str) {
         "{context}: ends at {end}, not in {least}..={}",
         model.end
     );
+
     let expected: BTreeMap<_, _> = model
         .batches
         .range(..end)
@@ -184,6 +188,7 @@ fn check(log: &Log, model: &Model, least: i64, context: &str) {
     );
     assert_eq!(found, expected, "{context}");
     assert_eq!(active(log), producers(&expected), "{context}");
+
     for (base, bytes) in &expected {
         let header = records::BatchHeader::read(bytes).unwrap();
         assert_eq!(
@@ -192,6 +197,7 @@ fn check(log: &Log, model: &Model, least: i64, context: &str) {
             "{context}: epoch at {base}"
         );
     }
+
     let newest = expected
         .values()
         .map(|bytes| records::BatchHeader::read(bytes).unwrap().max_timestamp)
@@ -201,6 +207,7 @@ fn check(log: &Log, model: &Model, least: i64, context: &str) {
         newest,
         "{context}"
     );
+
     for timestamp in [0, 300, 700, 990] {
         let found = log
             .offset_for_timestamp(timestamp)
@@ -227,6 +234,7 @@ fn after_a_loss_of_power_all_is_left_that_was_flushed() {
                 Offset(model.end),
                 "seed {seed}, life {life}"
             );
+
             let mut sequences = producers(&model.batches)
                 .into_iter()
                 .map(|(id, _, last)| (id, last + 1))
@@ -234,10 +242,12 @@ fn after_a_loss_of_power_all_is_left_that_was_flushed() {
             for _ in 0..random.below(120) {
                 live(&mut random, &manager, &log, &mut model, &mut sequences);
             }
+
             // What the background does is part of the story, but not of what is promised.
             model.flushed = model.flushed.max(log.flushed_offset().0);
             fs = fs.crash(random.next());
             drop((manager, log));
+
             let (_manager, log) = fresh(&fs, config());
             let context = format!("seed {seed}, life {life}");
             model.keep(&log, &context);
@@ -337,6 +347,7 @@ fn what_is_done_between_the_steps_of_a_flush_is_kept() {
         Meanwhile::Roll,
         Meanwhile::AppendAndRoll,
     ];
+
     for what in things {
         for had_flushed in [false, true] {
             let mut steps = 0;
@@ -349,17 +360,20 @@ fn what_is_done_between_the_steps_of_a_flush_is_kept() {
                     log.flush().unwrap();
                     meanwhile(Meanwhile::Append(again), &log, &mut model.lock().unwrap());
                 }
+
                 assert_eq!(log.segment_count(), 1);
                 fs.interrupt(steps, {
                     let log = Arc::clone(&log);
                     let model = Arc::clone(&model);
                     move || meanwhile(what, &log, &mut model.lock().unwrap())
                 });
+
                 let mut flushed = log.log_end_offset().0;
                 log.flush().unwrap();
                 let passed = fs.stop_interrupting();
                 let model = model.lock().unwrap();
                 let context = format!("{what:?} at step {steps}, flushed before: {had_flushed}");
+
                 // Another flush moves the recovery point behind what was done.
                 for flushes in 1..=2 {
                     manager.checkpoint_recovery_points().unwrap();
@@ -370,6 +384,7 @@ fn what_is_done_between_the_steps_of_a_flush_is_kept() {
                         model.end,
                         &format!("{context}, then {flushes} flushes"),
                     );
+
                     for seed in 0..cases(3) {
                         let (_manager, after) = fresh(&fs.crash(seed), config());
                         let context = format!("{context}, then {flushes} flushes and loss {seed}");
@@ -380,9 +395,11 @@ fn what_is_done_between_the_steps_of_a_flush_is_kept() {
                         left.keep(&after, &context);
                         check(&after, &left, left.end, &context);
                     }
+
                     log.flush().unwrap();
                     flushed = model.end;
                 }
+
                 if passed {
                     break;
                 }
@@ -404,6 +421,7 @@ fn a_clean_shutdown_needs_no_recovery() {
         for _ in 0..200 {
             live(&mut random, &manager, &log, &mut model, &mut sequences);
         }
+
         log.set_high_watermark(Offset(model.end / 2));
         let high_watermark = log.high_watermark();
         manager.shutdown(BrokerEpoch(17)).unwrap();
@@ -412,11 +430,13 @@ fn a_clean_shutdown_needs_no_recovery() {
             Err(Error::Closed(_))
         ));
         drop((manager, log));
+
         let (manager, log) = fresh(&fs, config());
         check(&log, &model, model.end, &format!("seed {seed}"));
         assert_eq!(log.high_watermark(), high_watermark);
         assert_eq!(log.recovery_point(), Offset(model.end));
         assert_eq!(manager.previous_broker_epoch(), Some(BrokerEpoch(17)));
+
         // Only once: from now on the log changes.
         let (manager, _log) = fresh(&fs.kill(), config());
         assert_eq!(manager.previous_broker_epoch(), None);
@@ -473,6 +493,7 @@ fn rich() -> (MemoryFileSystem, Model) {
             ..Batch::by(5, 0, sequence, i % 3 + 1)
         };
         sequence += (i % 3 + 1) as i32;
+
         let epoch = (i / 20) as i32;
         let info = log
             .append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW))
@@ -485,6 +506,7 @@ fn rich() -> (MemoryFileSystem, Model) {
             let (base, bytes) = abort(&log, epoch);
             model.batches.insert(base, bytes);
         }
+
         if i == 45 {
             log.set_high_watermark(log.log_end_offset());
             log.flush().unwrap();
@@ -494,6 +516,7 @@ fn rich() -> (MemoryFileSystem, Model) {
             model.flushed = log.log_end_offset().0;
         }
     }
+
     model.end = log.log_end_offset().0;
     (fs.kill(), model)
 }
@@ -517,6 +540,7 @@ fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
             marker,
         )
     };
+
     let origin = mainstem_storage::AppendOrigin::Coordinator;
     let append = Append {
         origin,
@@ -586,6 +610,7 @@ fn torn_and_garbled_files_of_every_kind() {
             })
         })
     );
+
     let mut random = Random(99);
     for case in 0..cases(700) {
         let (path, content) = &files[random.below(files.len() as u64) as usize];
@@ -611,14 +636,17 @@ fn torn_and_garbled_files_of_every_kind() {
                 "extended"
             }
         };
+
         let context = format!("case {case}: {} {what} at {kept}", path.display());
         let said = checkpointed(&damaged);
         let fs = fs.kill();
         fs.plant(path, damaged);
+
         let Some((_manager, log)) = open_damaged(&fs, &context) else {
             continue;
         };
         serves_nothing_wrong(&log, &model, &context);
+
         let is_log = path.extension().is_some_and(|kind| kind == "log");
         if !is_log {
             // No offset is given out twice, so a number that can be one is believed.
@@ -629,6 +657,7 @@ fn torn_and_garbled_files_of_every_kind() {
             );
             assert_eq!(stored_batches(&log), model.batches, "{context}");
         }
+
         // Whatever happened, life goes on.
         let end = log.log_end_offset();
         let next = Append::new(Batch::default().bytes(), LeaderEpoch(9), NOW);
@@ -649,22 +678,26 @@ fn flipped_bits_in_files_of_every_kind() {
         .filter(|(_, content)| !content.is_empty())
         .collect();
     let mut random = Random(7);
+
     for case in 0..cases(700) {
         let (path, content) = &files[random.below(files.len() as u64) as usize];
         let mut damaged = content.clone();
         let bit = random.below(content.len() as u64 * 8) as usize;
         damaged[bit / 8] ^= 1 << (bit % 8);
+
         let context = format!("case {case}: bit {bit} of {}", path.display());
         let fs = fs.kill();
         fs.plant(path, damaged);
         let Some((_manager, log)) = open_damaged(&fs, &context) else {
             continue;
         };
+
         let name = path.to_string_lossy();
         // The leader epoch lies outside the CRC, as it must; the base offset is held to its neighbours.
         if !name.ends_with(".log") {
             serves_nothing_wrong(&log, &model, &context);
         }
+
         for timestamp in [0, 55, 300, 590] {
             let found = log
                 .offset_for_timestamp(timestamp)
@@ -678,6 +711,7 @@ fn flipped_bits_in_files_of_every_kind() {
                 );
             }
         }
+
         log.max_timestamp().unwrap();
         log.aborted_transactions(Offset(0), Offset(model.end))
             .unwrap();
@@ -716,6 +750,7 @@ fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
     for i in 0..30 {
         append(&log, Batch::by(1, 0, i * 2, 2)).unwrap();
     }
+
     let path = file("00000000000000000000.log");
     let whole = fs
         .files()
@@ -725,6 +760,7 @@ fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
         .1;
     let batch_size = whole.len() / 30;
     let mut random = Random(1);
+
     for case in 0..cases(700) {
         let mut bytes = whole.clone();
         bytes.truncate(random.below(bytes.len() as u64 + 1) as usize);
@@ -736,6 +772,7 @@ fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
             let is_put_right = matches!(bit / 8 % batch_size, 0..8 | 16);
             bytes[bit / 8] ^= if is_put_right { 0 } else { 1 << (bit % 8) };
         }
+
         let valid = valid_front(&bytes);
         let fs = fs.kill();
         fs.plant(&path, bytes.clone());
@@ -747,9 +784,11 @@ fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
             .unwrap()
             .1;
         assert_eq!(left.len(), valid, "case {case}");
+
         let end = records::Batches::new(Bytes::from(left))
             .last()
             .map_or(0, |batch| batch.unwrap().next_offset().0);
+
         // Batches behind a flipped bit are set aside, and their offsets are not given out again.
         let behind = case % 3 == 2 && log.log_end_offset() > Offset(end);
         assert!(
@@ -757,11 +796,13 @@ fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
             "case {case}: {}",
             log.log_end_offset()
         );
+
         let set_aside = listing(&fs).iter().any(|name| name.ends_with(".set-aside"));
         assert!(
             set_aside >= behind && (case % 3 == 2 || !set_aside),
             "case {case}"
         );
+
         let expected = if end == 0 {
             Vec::new()
         } else {
@@ -789,6 +830,7 @@ fn segments_behind_a_gap_stay() {
         if clean {
             manager.shutdown(BrokerEpoch(1)).unwrap();
         }
+
         let fs = fs.kill();
         let first = file("00000000000000000000.log");
         let mut content = fs
@@ -800,6 +842,7 @@ fn segments_behind_a_gap_stay() {
         let left = 3;
         content.truncate(left * Batch::default().bytes().len());
         fs.plant(&first, content);
+
         let (_manager, log) = fresh(&fs, config());
         let names = listing(&fs)
             .into_iter()
@@ -823,6 +866,7 @@ fn kafkas_padded_indexes_are_understood() {
     let end = log.log_end_offset();
     manager.shutdown(BrokerEpoch(0)).unwrap();
     drop((manager, log));
+
     for (path, mut content) in fs.files() {
         if path
             .extension()
@@ -838,6 +882,7 @@ fn kafkas_padded_indexes_are_understood() {
             fs.plant(path, content);
         }
     }
+
     let (_manager, log) = fresh(
         &fs,
         LogConfig {
@@ -849,6 +894,7 @@ fn kafkas_padded_indexes_are_understood() {
     for offset in 0..end.0 {
         assert_eq!(read_from(&log, offset).unwrap().base_offset, Offset(offset));
     }
+
     assert_eq!(
         log.offset_for_timestamp(NOW).unwrap().unwrap().offset,
         Offset(0)
@@ -868,10 +914,12 @@ fn interrupted_compaction_is_finished_or_undone() {
     let segments = log.segment_count();
     manager.shutdown(BrokerEpoch(0)).unwrap();
     drop((manager, log));
+
     let logs: Vec<_> = listing(&fs)
         .into_iter()
         .filter(|name| name.ends_with(".log"))
         .collect();
+
     // The first two segments were compacted into one that has a single batch left.
     let kept = Batch::default().stored(3, 0);
     fs.plant(file("00000000000000000000.log.swap"), kept.to_vec());
@@ -880,6 +928,7 @@ fn interrupted_compaction_is_finished_or_undone() {
         vec![1, 2, 3],
     );
     fs.plant(file("00000000000000000000.index.deleted"), vec![1, 2, 3]);
+
     let (_manager, log) = fresh(&fs, config());
     assert_eq!(log.segment_count(), segments);
     assert_eq!(read_from(&log, 0).unwrap().base_offset, Offset(3));

@@ -29,6 +29,7 @@ fn sample() -> (MemoryFileSystem, BTreeMap<i64, Bytes>, Facts) {
         sequence += (i % 3 + 1) as i32;
         log.append_as_leader(Append::new(batch.bytes(), epoch, NOW))
             .unwrap();
+
         if batch.transactional {
             let at = Placement {
                 base_offset: Offset(0),
@@ -47,10 +48,12 @@ fn sample() -> (MemoryFileSystem, BTreeMap<i64, Bytes>, Facts) {
             })
             .unwrap();
         }
+
         if i == 40 {
             log.flush().unwrap();
         }
     }
+
     log.set_high_watermark(log.log_end_offset());
     let batches = stored(&log);
     let facts = Facts::of(&log);
@@ -144,11 +147,13 @@ fn repair(log: &Log, leader: &BTreeMap<i64, Bytes>, random: &mut Random) -> usiz
         );
         readable = now;
     }
+
     let end = log.log_end_offset();
     if leader.range(end.0..).next().is_some() {
         log.append_as_follower(fetch(leader, end, usize::MAX), NOW)
             .unwrap();
     }
+
     log.set_high_watermark(log.log_end_offset());
     gaps
 }
@@ -161,6 +166,7 @@ fn doubtful_epochs(content: &[u8], hit: Range<usize>) -> Vec<i64> {
         headers.push((at, header));
         at += header.size_in_bytes();
     }
+
     let epoch = |i: usize| {
         headers
             .get(i)
@@ -205,6 +211,7 @@ fn what_is_damaged_comes_back() {
     for seed in 0..cases(40) {
         let context = format!("seed {seed}");
         let random = &mut Random(seed);
+
         // A loss of power takes what was not flushed, and only that.
         let fs = if seed % 2 == 0 {
             fs.kill()
@@ -218,6 +225,7 @@ fn what_is_damaged_comes_back() {
             .filter(|name| name.ends_with(".log"));
         let segments: Vec<_> = names.map(|name| (content(&fs, &name), name)).collect();
         let mut doubtful = BTreeSet::new();
+
         for _ in 0..random.below(4) {
             let (content, name) = &segments[random.below(segments.len() as u64) as usize];
             if !content.is_empty() {
@@ -229,6 +237,7 @@ fn what_is_damaged_comes_back() {
                 doubtful.extend(doubtful_epochs(content, at..at + bytes.len()));
             }
         }
+
         // Forget what is in memory of it.
         drop((log, manager));
         let fs = fs.kill();
@@ -240,6 +249,7 @@ fn what_is_damaged_comes_back() {
             0 => manager.shutdown(BrokerEpoch(1)).unwrap(),
             _ => drop(manager),
         }
+
         drop(log);
         let fs = fs.kill();
         let manager = open(&fs, config());
@@ -267,6 +277,7 @@ fn a_gap_is_not_forgotten() {
     append_many(&log, 20);
     log.set_high_watermark(Offset(20));
     manager.checkpoint_high_watermarks().unwrap();
+
     let leader = stored(&log);
     drop((log, manager));
     let fs = fs.kill();
@@ -274,6 +285,7 @@ fn a_gap_is_not_forgotten() {
     let mut half = content(&fs, name);
     half.truncate(half.len() / 2);
     fs.plant(file(name), half);
+
     let (manager, log) = fresh(&fs, config());
     let gap = Gap {
         from: Offset(10),
@@ -283,6 +295,7 @@ fn a_gap_is_not_forgotten() {
     append_many(&log, 3);
     manager.shutdown(BrokerEpoch(1)).unwrap();
     drop((log, manager));
+
     let (_manager, log) = fresh(&fs, config());
     assert_eq!(log.first_gap().unwrap(), Some(gap));
     assert!(!log.end_before_gap(gap).unwrap(), "records follow");
@@ -300,6 +313,7 @@ fn a_gap_that_the_leader_has_too_is_none() {
     let (_manager, log) = fresh(&fs, config());
     append_many(&log, 20);
     log.roll(NOW).unwrap();
+
     let leader = stored(&log);
     overwrite(&fs, "00000000000000000000.log", &[0xa5; 200]);
     let _ = stored(&log);
@@ -308,6 +322,7 @@ fn a_gap_that_the_leader_has_too_is_none() {
     log.fill(gap, fetch(&leader, gap.to, 1), NOW).unwrap();
     assert_eq!(log.first_gap().unwrap(), None);
     assert_eq!(read_from(&log, 0).unwrap().base_offset, gap.to);
+
     // What is damaged on its way is not taken.
     let mut damaged = fetch(&leader, gap.from, 1).to_vec();
     *damaged.last_mut().unwrap() ^= 1;
@@ -331,14 +346,17 @@ fn the_end_of_a_closed_segment_comes_back() {
         append_many(&log, 20);
         log.roll(NOW).unwrap();
         append_many(&log, 5);
+
         let leader = stored(&log);
         drop((log, manager));
         let fs = fs.kill();
+
         // Nothing was flushed, as far as the next start can know.
         fs.plant(
             format!("{DIR}/recovery-point-offset-checkpoint"),
             b"0\n0\n".to_vec(),
         );
+
         let [first, next] = [0, 20].map(|base| format!("{base:020}.log"));
         let mut half = content(&fs, &first);
         half.truncate(half.len() / 2);
@@ -346,6 +364,7 @@ fn the_end_of_a_closed_segment_comes_back() {
         if !keeps_next {
             fs.plant(file(&next), Vec::new());
         }
+
         let (_manager, log) = fresh(&fs, config());
         let gap = Gap {
             from: Offset(10),

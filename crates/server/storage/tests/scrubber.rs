@@ -30,6 +30,7 @@ fn each_damaged_batch_is_found_once() {
     let (manager, log) = fresh(&fs, config());
     append_many(&log, 30);
     manager.shutdown(BrokerEpoch(1)).unwrap();
+
     let size = Batch::default().bytes().len();
     for name in segments(&fs) {
         let whole = content(&fs, &name);
@@ -42,6 +43,7 @@ fn each_damaged_batch_is_found_once() {
             let (manager, log) = fresh(&fs, config());
             bytes[batch * size + byte] ^= 4;
             overwrite(&fs, &name, &bytes);
+
             let from = Offset(base + batch as i64);
             assert_eq!(
                 pass(&manager, NOW).damaged_places,
@@ -57,6 +59,7 @@ fn each_damaged_batch_is_found_once() {
                 "byte {byte}"
             );
             assert_eq!(log.damage().first_damaged_offset, Some(from), "byte {byte}");
+
             let again = pass(&manager, NOW + 3_600_000);
             assert_eq!(
                 (again.passes, again.damaged_places),
@@ -168,6 +171,7 @@ fn cached() -> (LogManager, MemoryFileSystem, MemoryFileSystem) {
     let (manager, log) = fresh(&cache, config());
     append_many(&log, 30);
     manager.shutdown(BrokerEpoch(1)).unwrap();
+
     let disk = cache.kill();
     let file_system = Arc::new(Cached {
         cache: cache.clone(),

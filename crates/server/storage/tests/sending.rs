@@ -28,6 +28,7 @@ fn filled_with(options: StorageOptions) -> (LogManager, Arc<Log>) {
     };
     let manager = try_open(options, config()).unwrap();
     let log = create(&manager, config());
+
     for i in 0..40 {
         append(
             &log,
@@ -39,6 +40,7 @@ fn filled_with(options: StorageOptions) -> (LogManager, Arc<Log>) {
         )
         .unwrap();
     }
+
     log.set_high_watermark(log.log_end_offset());
     assert!(log.segment_count() > 3);
     (manager, log)
@@ -112,6 +114,7 @@ fn finding_costs_the_same_however_much_it_is() {
     let config = mainstem_storage::LogConfig::default();
     let manager = try_open(options, config).unwrap();
     let log = create(&manager, config);
+
     for _ in 0..1000 {
         append(
             &log,
@@ -122,6 +125,7 @@ fn finding_costs_the_same_however_much_it_is() {
         )
         .unwrap();
     }
+
     for _ in 0..2 {
         let before = fs.bytes_read();
         let records = find(&log, 5);
@@ -176,6 +180,7 @@ fn damage_is_met_once_and_then_told() {
     let (_manager, log) = filled(&fs);
     let whole = found(log.find(all_from(0)).unwrap()).2;
     let mut bytes = content(&fs, FIRST);
+
     // The second batch holds offsets 1 and 2.
     let second = find(&log, 1).len();
     let at = whole.len() - second;
@@ -198,6 +203,7 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
         let (_manager, log) = filled(&MemoryFileSystem::new());
         found(log.find(all_from(0)).unwrap()).2
     };
+
     // The second batch holds offsets 1 and 2. It loses a part of its header, its records, or all.
     let second = BatchHeader::read(&whole).unwrap().size_in_bytes();
     for (cut, verify_crc_on_read) in [0, 10, 70]
@@ -213,6 +219,7 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
         let other = find(&log, 0);
         let file = fs.open(&file(FIRST), Access::Existing).unwrap();
         file.set_len((second + cut) as u64).unwrap();
+
         for records in [first, other] {
             let error = records.read_all().unwrap_err();
             assert!(
@@ -220,12 +227,14 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
                 "{cut}: {error}"
             );
         }
+
         let before = found(log.find(all_from(0)).unwrap());
         assert_eq!(
             before,
             (Offset(0), Offset(1), whole[..second].to_vec()),
             "{cut}"
         );
+
         for offset in [1, 3] {
             assert!(
                 matches!(log.find(all_from(offset)), Err(Error::Corrupt { .. })),
@@ -236,6 +245,7 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
                 "{cut}: {offset}"
             );
         }
+
         let next = log.offset_after_damage(Offset(1)).unwrap();
         assert_eq!(
             find(&log, next.0).base_offset(),
@@ -260,9 +270,11 @@ fn a_damaged_length_is_not_promised() {
         config,
     )
     .unwrap();
+
     let log = create(&manager, config);
     append_many(&log, 40);
     let mut bytes = content(&fs, FIRST);
+
     // A kilobyte more, which still ends within the segment.
     bytes[10] ^= 4;
     overwrite(&fs, FIRST, &bytes);
@@ -307,6 +319,7 @@ fn with_long_batch(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
         config,
     )
     .unwrap();
+
     let log = create(&manager, config);
     if log.log_end_offset() == Offset(0) {
         append(
@@ -357,6 +370,7 @@ fn only_what_this_process_has_appended_or_read_is_sent_without_a_check() {
     };
     assert_eq!(send_all(&log), Some(true));
     manager.shutdown(base::BrokerEpoch(1)).unwrap();
+
     let (_manager, log) = with_long_batch(&fs);
     find_cached(&log).read(&mut [0; 100]).unwrap();
     assert_eq!(send_all(&log), None);
@@ -390,6 +404,7 @@ fn what_has_left_the_cache_is_checked_again_even_within_a_batch() {
             None,
             "what is cached now is from the disk"
         );
+
         match records.read_all() {
             Ok(rest) => assert!(!is_damaged && [&front, &rest[..]].concat() == bytes),
             Err(error) => {
@@ -438,6 +453,7 @@ impl ColdReader {
             config,
         )
         .unwrap();
+
         let log = create(&manager, config);
         append_many(&log, Self::BATCHES);
         Self {
@@ -467,6 +483,7 @@ impl ColdReader {
         let RecordLocation::File(records) = found? else {
             panic!("nothing at {}", self.offset)
         };
+
         self.offset = records.next_offset();
         let steps = self.read_ahead.advance([&records].into_iter(), max_ahead);
         Ok((records, steps))

@@ -59,18 +59,22 @@ fn there_may_be_more_partitions_than_descriptors() {
         }
         manager.maintain(NOW);
     }
+
     // Connections may ask for descriptors, too.
     let ran_out = host::process::out_of_files();
     assert!(!manager.make_room(&std::io::ErrorKind::StorageFull.into()));
+
     // Logs that are being flushed may just have closed what there was.
     while !manager.make_room(&ran_out) {
         read_all(&manager.logs()[0], 0).unwrap();
     }
+
     // Logs that have just rolled are still being flushed.
     while descriptors.open.load(SeqCst) > 0 {
         manager.make_room(&ran_out);
         std::thread::yield_now();
     }
+
     manager.shutdown(BrokerEpoch(1)).unwrap();
     drop(manager);
     assert_eq!(descriptors.open.load(SeqCst), 0);
@@ -149,6 +153,7 @@ fn what_was_acknowledged_survives_every_shortage() {
                 Err(Error::NoSpace(_)) => refused += 1,
                 Err(error) => panic!("seed {seed}, life {life}: {error}"),
             };
+
             for step in 0..120 {
                 match random.below(12) {
                     0 => descriptors.limit.store(random.below(8) as usize, SeqCst),
@@ -159,6 +164,7 @@ fn what_was_acknowledged_survives_every_shortage() {
                     5 => drop(manager.checkpoint_high_watermarks()),
                     _ => {}
                 }
+
                 let index = random.below(LOGS as u64) as usize;
                 let log = match create_at(&manager, index as i32, config()) {
                     Ok(log) => log,
@@ -175,6 +181,7 @@ fn what_was_acknowledged_survives_every_shortage() {
                     end(index, log.flush().map(|()| 0));
                 }
             }
+
             // There is room again, and work goes on.
             descriptors.limit.store(1000, SeqCst);
             files.limit_space(None);
@@ -183,6 +190,7 @@ fn what_was_acknowledged_survives_every_shortage() {
                 let info = append(&log, Batch::default()).unwrap();
                 end(index, Ok(info.last_offset.0 + 1));
             }
+
             assert!(!manager.describe()[0].offline);
             if random.below(2) == 0 {
                 // A stop may fall into a shortage, too.
@@ -191,6 +199,7 @@ fn what_was_acknowledged_survives_every_shortage() {
             }
             files = files.kill();
         }
+
         assert!(refused > 0, "seed {seed}");
         let manager = open(&files, config());
         for (index, end) in acknowledged.iter().enumerate() {

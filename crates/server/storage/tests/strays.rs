@@ -110,12 +110,14 @@ fn deleted_records_do_not_come_back_with_their_log() {
             fs = fs.kill();
             manager = open(&fs, config());
         }
+
         assert_eq!(
             create_as(&manager, "t", 0, TOPIC)
                 .unwrap()
                 .log_start_offset(),
             Offset(5)
         );
+
         let manager = open(&fs.kill(), config());
         assert_eq!(
             manager
@@ -182,6 +184,7 @@ fn logs_are_made_and_deleted_without_waiting_for_the_disk_each_time() {
         .map(|index| TopicPartition::new("t", index))
         .collect();
     syncs();
+
     for partition in &partitions {
         let create = CreateLog {
             partition: partition.clone(),
@@ -191,6 +194,7 @@ fn logs_are_made_and_deleted_without_waiting_for_the_disk_each_time() {
         };
         manager.get_or_create(create, NOW).unwrap();
     }
+
     assert_eq!(syncs(), 0);
     assert!(manager.delete_all(&partitions, NOW).is_empty());
     assert_eq!(syncs(), 1);
@@ -204,8 +208,10 @@ fn a_stop_costs_nothing_for_logs_that_have_not_changed() {
     for index in 0..50 {
         append_many(&create_as(&manager, "t", index, TOPIC).unwrap(), 3);
     }
+
     manager.shutdown(BrokerEpoch(1)).unwrap();
     drop(manager);
+
     // A start elects leaders anew.
     let (manager, syncs) = counted(&fs, config());
     append_many(&manager.logs()[0], 1);
@@ -215,6 +221,7 @@ fn a_stop_costs_nothing_for_logs_that_have_not_changed() {
         .for_each(|log| log.start_leader_epoch(base::LeaderEpoch(7)));
     syncs();
     manager.shutdown(BrokerEpoch(2)).unwrap();
+
     let count = syncs();
     assert!(count < 25, "{count}");
     drop(manager);
@@ -245,6 +252,7 @@ fn a_chore_that_comes_late_changes_nothing() {
         log.set_high_watermark(base::Offset(2));
         manager.shutdown(BrokerEpoch(1)).unwrap();
     });
+
     let left = fs.files();
     manager.checkpoint_high_watermarks().unwrap();
     manager.maintain(NOW);

@@ -206,6 +206,7 @@ pub fn sent_from(log: &Log, from: i64) -> Result<FetchedRecords, Error> {
         upper_bound: Offset::MAX,
         min_one_batch: true,
     };
+
     loop {
         let records = match log.find_in_files(read)? {
             RecordLocation::Memory(found) => return Ok(found),
@@ -214,6 +215,7 @@ pub fn sent_from(log: &Log, from: i64) -> Result<FetchedRecords, Error> {
         let size = records.len();
         let base_offset = records.base_offset();
         let next_offset = records.next_offset();
+
         match records.read_all() {
             Ok(bytes) => {
                 let chunks = vec![bytes];

@@ -41,10 +41,12 @@ fn every_topic_has_a_folder_of_its_own() {
     for (count, topic) in topics() {
         append_many(&log_of(&manager, topic), count);
     }
+
     manager
         .delete(&TopicPartition::new("Orders", 0), NOW)
         .unwrap();
     drop(manager);
+
     let manager = start(directory.path());
     assert_eq!(log_of(&manager, "Orders").log_end_offset(), Offset(0));
     for (count, topic) in topics().skip(1) {

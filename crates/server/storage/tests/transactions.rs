@@ -78,6 +78,7 @@ fn all_aborts_of_one_write_are_listed() {
         ..LogConfig::default()
     };
     let (_manager, log) = fresh(&MemoryFileSystem::new(), config);
+
     for id in 0..COUNT {
         append(
             &log,
@@ -88,6 +89,7 @@ fn all_aborts_of_one_write_are_listed() {
         )
         .unwrap();
     }
+
     let markers = (0..COUNT)
         .map(|id| abort_marker(ProducerId(id), 0, 1))
         .collect();
@@ -104,6 +106,7 @@ fn all_aborts_of_one_write_are_listed() {
                 .collect::<Vec<_>>()
         );
     }
+
     assert_eq!(
         log.aborted_transactions(Offset(0), Offset(1)).unwrap()[0].last_stable_offset,
         Offset(1)

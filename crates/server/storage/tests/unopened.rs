@@ -53,6 +53,7 @@ fn after_a_loss_of_power() -> MemoryFileSystem {
     manager.checkpoint_recovery_points().unwrap();
     manager.checkpoint_high_watermarks().unwrap();
     manager.checkpoint_log_start_offsets().unwrap();
+
     let fs = fs.kill();
     let mut bytes = content(&fs, "00000000000000000000.log");
     bytes.truncate(7 * Batch::default().bytes().len());
@@ -74,6 +75,7 @@ fn a_log_that_could_not_be_opened_gives_no_offset_out_twice() {
                 "nobody has checked the log"
             );
         }
+
         let manager = open(&fs.kill(), config());
         let log = manager.get(&partition()).unwrap();
         assert_eq!(
@@ -118,11 +120,13 @@ fn a_log_that_could_not_be_opened_can_be_deleted() {
         manager.delete(&partition(), NOW),
         Err(Error::NoLog(_))
     ));
+
     let log = create_as(&manager, OTHER).unwrap();
     assert_eq!(
         (log.log_start_offset(), log.log_end_offset()),
         (Offset(0), Offset(0))
     );
+
     let manager = open(&fs.kill(), config());
     assert_eq!(
         manager.get(&partition()).unwrap().log_end_offset(),

@@ -93,6 +93,7 @@ fn logs_that_wait_together_share_one_sync() {
     let before = fs.syncs();
     let (done, outcomes) = mpsc::channel();
     logs.iter().for_each(|log| append_many(log, 1));
+
     let others = logs[1..].to_vec();
     // They ask while the round of the first is at work.
     let ask = move |_| {
@@ -193,6 +194,7 @@ fn a_crash_at_any_step_of_a_replay_loses_nothing() {
             after.interrupt(skip, move || {
                 sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap()
             });
+
             // With `os`, only the replay syncs the segments.
             let _manager = open(&after, config());
             let is_over = after.stop_interrupting();
@@ -203,6 +205,7 @@ fn a_crash_at_any_step_of_a_replay_loses_nothing() {
                     "killed: {was_killed}, after {skip} operations"
                 );
             }
+
             if is_over {
                 break;
             }
@@ -323,6 +326,7 @@ fn what_another_program_has_written_since_stays() {
         },
         |manager, _| manager.shutdown(BrokerEpoch(2)).unwrap(),
     ];
+
     let (fs, _manager, _logs) = sample();
     let (path, wal) = files_ending(&fs, ".wal").remove(0);
     for (case, change) in changes.into_iter().enumerate() {
@@ -473,6 +477,7 @@ fn when_it_finds_no_room_the_segments_are_synced() {
         ));
         (0..3).for_each(|_| produce(&logs[0]).unwrap());
         (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)).len(), ALL.len() + 3));
+
         // A deletion needs no room, because it is what makes room.
         fs.limit_space(Some(0));
         manager.delete(logs[1].partition(), NOW).unwrap();
@@ -502,6 +507,7 @@ fn a_failed_write_or_sync_takes_the_directory_offline_and_loses_nothing() {
         );
         assert_eq!(logs[0].flushed_offset(), Offset(6));
         manager.shutdown(BrokerEpoch(1)).unwrap();
+
         // The system has thrown away what the disk did not take, and only the process ends.
         let after = fs.kill();
         after.plant(file(SEGMENT), Batch::default().stored(0, 0).to_vec());
@@ -556,6 +562,7 @@ fn new_files_of_a_log_are_durable_with_its_next_record() {
     };
     produce(&manager.get_or_create(without_id, NOW).unwrap()).unwrap();
     produce(&make(&manager, 2, 1)).unwrap();
+
     for seed in 0..5 {
         assert!(
             open(&fs.crash(seed), flushed())
@@ -573,6 +580,7 @@ fn a_lost_file_costs_nothing_after_a_kill_and_is_a_known_loss_after_a_power_cut(
     produce(&logs[0]).unwrap();
     logs[0].set_high_watermark(Offset(7));
     manager.checkpoint_high_watermarks().unwrap();
+
     let cut = older[..400].to_vec();
     for (case, content) in [None, Some(Vec::new()), Some(cut), Some(older)]
         .into_iter()

@@ -44,6 +44,7 @@ impl Archive {
                     return Ok(Some(manifest));
                 }
             }
+
             match self.manifests().await?.last() {
                 Some((latest, _)) if *latest > number => Err(Error::Conflict),
                 _ => Err(Error::Damaged(key)),
@@ -76,15 +77,18 @@ impl Archive {
         if !catalog::create(&self.store, &key, &content).await? {
             return Err(Error::Conflict);
         }
+
         // The number is also free if it is long past, or if the bucket has lost manifests.
         let all = self.manifests().await?;
         if all.last().is_none_or(|(latest, _)| *latest != number) {
             return Err(Error::Conflict);
         }
+
         if number > 1 && all.iter().all(|(other, _)| *other != number - 1) {
             self.store.delete(&key).await?;
             return Err(Error::Conflict);
         }
+
         self.put(&format!("{key}{COPY}"), content).await?;
         for (_, key) in all.iter().filter(|(other, _)| other + 1 < number) {
             // The next commit tries again.
@@ -118,6 +122,7 @@ impl Archive {
                     Err(Error::Conflict) if attempts.next().is_some() => continue,
                     committed => committed?,
                 };
+
                 // They take objects for garbage that count again.
                 return Ok(self.store.delete_all(&self.sweeps()).await?);
             }
@@ -188,6 +193,7 @@ impl Archive {
                     manifest.entries.push(self.shorten(last, end).await?);
                 }
             }
+
             manifest.holes.retain_mut(|hole| {
                 hole.end = hole.end.min(end);
                 !hole.is_empty()
@@ -207,6 +213,7 @@ impl Archive {
             producers: Extent::default(),
             ..entry
         };
+
         let read = storage::Read {
             from: rest.start,
             max_bytes: usize::MAX,
@@ -223,6 +230,7 @@ impl Archive {
             }
             Ok(())
         };
+
         match measure.await {
             Ok(()) | Err(Error::Damaged(_)) => Ok(rest),
             Err(error) => Err(error),
@@ -243,6 +251,7 @@ impl Archive {
                 producers: Bytes::new(),
             };
             let mut walk = Walk::new(&manifest.entries, offset.plus(-1));
+
             while let Some(entry) = self.next_object(&mut walk).await? {
                 if entry.producers.length == 0 {
                     continue;

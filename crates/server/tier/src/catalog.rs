@@ -21,6 +21,7 @@ pub fn store_id<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, Option
                 .find_map(|line| line.strip_prefix(key))
                 .filter(|id| id.len() <= 200)
         };
+
         match value("cluster.id=").zip(value("store.id=")) {
             Some((owner, id)) if owner == cluster_id => Ok(Some(id.to_owned())),
             Some((owner, _)) => Err(Error::WrongStore(format!(

@@ -46,6 +46,7 @@ impl Archive {
                 }
                 Ok(())
             };
+
             let result = check.await;
             // A write costs more than a few small reads.
             if downloaded >= BLOCK_BYTES as u64 {
@@ -53,6 +54,7 @@ impl Archive {
                 // A bucket that takes no writes must not keep the disks full.
                 let _ = self.store.put(&key, latest.into()).await;
             }
+
             match result {
                 Ok(()) => Ok(None),
                 Err(Error::Damaged(_)) => Ok(Some(intact_end)),
@@ -81,6 +83,7 @@ impl Archive {
                     other => other?,
                 }
             }
+
             losses.extend(
                 manifest
                     .holes

@@ -183,6 +183,7 @@ impl Manifest {
         let [VERSION, number, leader_epoch, start, end, clean_end] = read(input)? else {
             return None;
         };
+
         Some(Self {
             number: number.try_into().ok()?,
             leader_epoch: LeaderEpoch(leader_epoch.try_into().ok()?),
@@ -219,6 +220,7 @@ impl Entry {
             producers: Extent::default(),
             ..first
         };
+
         for entry in &entries[1..] {
             page.end = entry.end;
             page.size += entry.size;

@@ -83,6 +83,7 @@ impl Index {
                 extent: Extent::read(input)?,
             })
         })?;
+
         let aborted = read_list(input, |input| {
             let [id] = read(input)?;
             let [first_offset, last_offset, last_stable_offset] = read(input)?.map(Offset);
@@ -158,6 +159,7 @@ impl ObjectBuilder {
             });
             (block.end, self.offsets.end) = (header.next_offset(), header.next_offset());
             block.max_timestamp = block.max_timestamp.max(header.max_timestamp);
+
             if place.end - block.extent.position as usize >= BLOCK_BYTES {
                 self.blocks.extend(
                     self.open
@@ -179,12 +181,14 @@ impl ObjectBuilder {
             open,
         } = self;
         blocks.extend(open.map(|block| close(block, &content)));
+
         let max_timestamp = blocks
             .iter()
             .map(|block| block.max_timestamp)
             .fold(NO_TIMESTAMP, i64::max);
         let size = content.len();
         Index { blocks, aborted }.write(&mut content);
+
         let index = Extent::of(&content, size);
         let index_end = content.len();
         content.extend_from_slice(&producers);
@@ -263,6 +267,7 @@ impl BlockBatches {
             ..Default::default()
         };
         let mut end = 0;
+
         for (place, header) in self.within(read.from..read.upper_bound) {
             let is_first = found.size == 0;
             if found.size + place.len() > read.max_bytes && !(is_first && read.min_one_batch) {
@@ -275,6 +280,7 @@ impl BlockBatches {
             (found.size, found.next_offset, end) =
                 (found.size + place.len(), header.next_offset(), place.end);
         }
+
         if found.size > 0 {
             found.chunks.push(self.bytes.slice(end - found.size..end));
         }

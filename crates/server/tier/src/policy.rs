@@ -162,12 +162,14 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
             false => Ok(()),
         };
     }
+
     if topic.cleanup_policy.compact && topic.remote_log_copy_disable {
         return Err(
             "a tiered topic is compacted in the bucket, so it cannot have `remote.log.copy.disable=true`"
                 .to_owned(),
         );
     }
+
     let total = Retention::configured(topic);
     let local = Retention::local(topic);
     let text = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
@@ -187,11 +189,13 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
                 "{of_local} keeps more than {of_total}; lower it, or set it to -2"
             ));
         }
+
         if topic.remote_log_copy_disable && local != total {
             return Err(format!(
                 "with `remote.log.copy.disable=true`, {of_local} must equal {of_total}; set it to -2"
             ));
         }
+
         if u64::try_from(lag).unwrap_or(0) > local.unwrap_or(u64::MAX) {
             return Err(format!(
                 "`remote.copy.lag.{unit}={lag}` is more than {of_local}; lower it, or set it to -1"

@@ -39,6 +39,7 @@ pub fn open_store(url: &str, settings: &Properties, host: &Host) -> Result<Store
                 .to_owned(),
         );
     }
+
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
     let bucket = match scheme {
         "s3" => open_s3(name, settings)?,
@@ -72,12 +73,14 @@ fn open_s3(name: &str, settings: &Properties) -> Result<Bucket, String> {
         "rsm.config.storage.aws.secret.access.key",
     ];
     let [id, secret] = keys.map(|key| value(settings, key));
+
     if id.is_some() != secret.is_some() {
         return Err(format!(
             "`{}` and `{}` must be given together",
             keys[0], keys[1]
         ));
     }
+
     let config = aws::Config {
         connection: connection(or_variables(
             "rsm.config.storage.s3.endpoint.url",
@@ -137,6 +140,7 @@ fn open_azure(name: &str, settings: &Properties) -> Result<Bucket, String> {
             part("EndpointSuffix")?
         ))
     };
+
     let config = azure::Config {
         connection: connection(
             or_part("rsm.config.storage.azure.endpoint.url", "BlobEndpoint").or_else(by_suffix),

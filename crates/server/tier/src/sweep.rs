@@ -37,6 +37,7 @@ impl Archive {
             let folder = format!("{}/objects", self.folder);
             let mut token = None;
             let mut deleted = 0;
+
             loop {
                 let page = self.store.list_page(&folder, token).await?;
                 let mut objects: Vec<_> = page
@@ -47,12 +48,14 @@ impl Archive {
                 token = page
                     .next
                     .filter(|_| objects.last().is_none_or(|(start, ..)| *start <= last));
+
                 // In a hole, it may be the manifest that lacks something.
                 objects.retain(|(start, number, _)| {
                     *start <= last
                         && *number < manifest.number
                         && !manifest.holes.iter().any(|hole| hole.contains(start))
                 });
+
                 if let Some((first, last)) = objects.first().zip(objects.last()) {
                     let mut live = self.live_keys(manifest, first.0..=last.0).await?;
                     if let Some(latest) = latest {
@@ -65,6 +68,7 @@ impl Archive {
                         }
                     }
                 }
+
                 if token.is_none() {
                     return Ok(deleted);
                 }
@@ -124,6 +128,7 @@ impl Archive {
                 else {
                     continue;
                 };
+
                 if time_ms >= before_ms {
                     return Ok(Some(time_ms));
                 }

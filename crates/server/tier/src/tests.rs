@@ -83,6 +83,7 @@ async fn an_earlier_leader_commits_nothing_and_deletes_nothing_of_a_later_one() 
         leader_epoch: LeaderEpoch(1),
         ..old.clone()
     };
+
     // In the later rounds, the number that the old leader takes is free again.
     for _ in 0..5 {
         let uploaded = upload(&archive, new, 1).await;
@@ -94,6 +95,7 @@ async fn an_earlier_leader_commits_nothing_and_deletes_nothing_of_a_later_one() 
         ));
         assert_eq!(archive.load().await.unwrap().as_ref(), Some(&new));
     }
+
     assert_eq!(archive.sweep(&new, SweepScope::All).await.unwrap(), 5);
     assert!(archive.losses(&new).await.unwrap().is_empty());
 }
@@ -121,13 +123,16 @@ async fn a_damaged_manifest_or_page_costs_nothing_and_a_damaged_object_is_named(
             .await
             .unwrap();
     }
+
     assert_eq!(archive.load().await.unwrap().as_ref(), Some(&manifest));
     assert!(archive.losses(&manifest).await.unwrap().is_empty());
+
     // No batch's own CRC covers its offset.
     let key = keys(&archive, ".log").await.remove(9);
     let mut content = archive.store.get(&key).await.unwrap().to_vec();
     content[7] ^= 1;
     archive.store.put(&key, content.into()).await.unwrap();
+
     let missing = keys(&archive, ".log").await.remove(60);
     archive.store.delete(&missing).await.unwrap();
     let losses = archive.losses(&manifest).await.unwrap();
@@ -171,12 +176,14 @@ async fn one_replica_downloads_an_object_and_the_others_still_find_it_missing() 
         .entries
         .iter_mut()
         .for_each(|entry| entry.size = BLOCK_BYTES as u64);
+
     for (end, downloads) in [(20, 2), (30, 1), (30, 0)] {
         assert_eq!(
             first_lost(&archive, &manifest, end).await,
             (None, downloads)
         );
     }
+
     archive
         .store
         .put(&keys(&archive, "checked").await[0], vec![0xff; 9].into())
@@ -202,12 +209,14 @@ async fn both_checks_find_each_flipped_byte_and_each_truncation() {
         &storage::empty_batch(Offset::ZERO, 4, LeaderEpoch(0)).to_bytes(),
     )]);
     object.producers = "snapshot".into();
+
     let entry = archive
         .upload(&Manifest::new(LeaderEpoch(0), Offset::ZERO), object)
         .await
         .unwrap();
     archive.verify_object(&entry).await.unwrap();
     assert_eq!(archive.store.counts().get.load(Relaxed), 1);
+
     // As after a cut.
     archive
         .verify_object(&Entry {
@@ -216,6 +225,7 @@ async fn both_checks_find_each_flipped_byte_and_each_truncation() {
         })
         .await
         .unwrap();
+
     let content = archive.store.get(&entry.key).await.unwrap();
     for at in 0..content.len() {
         let mut flipped = content.to_vec();
@@ -249,6 +259,7 @@ async fn retention_and_cuts_reach_into_pages() {
         .await
         .unwrap();
     archive.cut(&mut manifest, Offset(1105)).await.unwrap();
+
     let manifest = archive.commit(manifest).await.unwrap();
     assert_eq!(
         (manifest.start.0, manifest.end.0, manifest.size()),
@@ -258,6 +269,7 @@ async fn retention_and_cuts_reach_into_pages() {
         .postpone_sweep(&manifest, SweepScope::All, 7)
         .await
         .unwrap();
+
     for (horizon_ms, next, objects) in [(7, Some(7), 200), (8, None, 150)] {
         assert_eq!(
             archive
@@ -279,6 +291,7 @@ async fn a_million_objects_need_a_small_manifest_and_few_requests() {
         key: "k".into(),
         ..manifest.entries[0].clone()
     };
+
     while manifest.objects() < 1_000_000 {
         for _ in 0..40 {
             manifest.push(Entry {
@@ -287,6 +300,7 @@ async fn a_million_objects_need_a_small_manifest_and_few_requests() {
                 ..model.clone()
             });
         }
+
         while let Some(places) = manifest.next_page() {
             let start = manifest.entries[places.start].start;
             let (page, content) = Entry::page(
@@ -301,6 +315,7 @@ async fn a_million_objects_need_a_small_manifest_and_few_requests() {
         }
         assert!(manifest.entries.len() < 256);
     }
+
     let mut walk = Walk::new(&manifest.entries, Offset(1_234_567));
     assert_eq!(
         archive.next_object(&mut walk).await.unwrap().unwrap().start,
@@ -329,6 +344,7 @@ fn a_log_relies_on_the_tier_up_to_where_their_epochs_part() {
             "{epochs:?}"
         );
     }
+
     let with_hole = Manifest {
         holes: vec![Offset(12)..Offset(15), Offset(20)..Offset(25)],
         ..manifest
@@ -348,6 +364,7 @@ fn segments_are_uploaded_and_leave_the_disk_as_the_settings_say() {
         largest_timestamp: Some(time),
         modified_ms: 100,
     });
+
     for (settings, tier_end, stable_end, uploaded, expired) in [
         ("", 0, 40, 3, 0),
         ("", 15, 29, 1, 0),
@@ -380,6 +397,7 @@ fn segments_are_uploaded_and_leave_the_disk_as_the_settings_say() {
             "{settings}"
         );
     }
+
     assert_eq!(
         [0, 15, 20].map(|end| policy::local_bytes(&segments, Offset::ZERO, Offset(end))),
         [400, 200, 200]
@@ -392,6 +410,7 @@ async fn a_late_sweep_of_the_earlier_cluster_spares_what_a_restore_has_brought_b
     let point = committed(&archive, 3).await;
     let mut emptied = point.clone();
     emptied.clear(point.end);
+
     let emptied = archive.commit(emptied).await.unwrap();
     archive
         .commit_restored(&point, LeaderEpoch(9))
@@ -401,6 +420,7 @@ async fn a_late_sweep_of_the_earlier_cluster_spares_what_a_restore_has_brought_b
         .postpone_sweep(&emptied, SweepScope::Expired, 0)
         .await
         .unwrap();
+
     let restored = archive.load().await.unwrap().unwrap();
     assert_eq!(archive.sweep_postponed(&restored, 1).await.unwrap(), None);
     assert!(archive.losses(&restored).await.unwrap().is_empty());

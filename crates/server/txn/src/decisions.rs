@@ -75,6 +75,7 @@ impl Situation<'_> {
                 max_ms,
             });
         }
+
         let empty = |producer, previous_id, version| {
             let transaction = Transaction {
                 producer,
@@ -89,10 +90,12 @@ impl Situation<'_> {
             };
             Decision::Write(transaction, Reply::Producer(producer))
         };
+
         let Some(stored) = self.stored else {
             let id = self.new_id()?;
             return Ok(empty(first_epoch(id), id, Version::V1));
         };
+
         // The producer has missed the last change of its own epoch.
         let is_behind = sent.is_some_and(|sent| {
             sent != stored.producer
@@ -104,6 +107,7 @@ impl Situation<'_> {
                 return Err(fenced(sent, stored));
             }
         }
+
         Ok(match stored.state {
             State::Ongoing => Decision::Abort(stored.fenced(self.now_ms)),
             State::Prepare(_) => Decision::Wait,
@@ -138,6 +142,7 @@ impl Situation<'_> {
             State::Ongoing => stored.started_ms,
             State::Empty | State::Complete(_) => self.now_ms,
         };
+
         let mut ongoing = Transaction {
             state: State::Ongoing,
             started_ms,
@@ -184,6 +189,7 @@ impl Situation<'_> {
             (State::Empty | State::Complete(_), EndOfTransaction::Abort) => self.now_ms,
             (state, EndOfTransaction::Commit) => return Err(Error::InvalidState(state)),
         };
+
         let next_id = if stored.is_exhausted() {
             self.new_id()?
         } else {

@@ -121,6 +121,7 @@ impl History {
             });
             return Some(Resolution::End(if is_committed { Commit } else { Abort }));
         }
+
         let abort = ends
             .filter(|_| inquiry.may_lack_marker)
             .and_then(|ends| Some((ends, ends.last_abort_ms?)));

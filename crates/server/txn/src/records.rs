@@ -72,6 +72,7 @@ pub(crate) fn parse(record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayEr
     if record_type != TransactionLogKey::KEY {
         return Ok(ParsedRecord::Unknown(record_type));
     }
+
     let TransactionLogKey {
         transactional_id: id,
     } = from_record_key(&mut key).map_err(|source| unreadable(record_type, "key", source))?;
@@ -84,6 +85,7 @@ pub(crate) fn parse(record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayEr
     let Some(value) = value.filter(|value| value.transaction_status != DEAD) else {
         return Ok(ParsedRecord::Transaction(id, None));
     };
+
     let status = value.transaction_status;
     let state = usize::try_from(status)
         .ok()
@@ -95,6 +97,7 @@ pub(crate) fn parse(record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayEr
             format!("no state has number {status}"),
         )
     })?;
+
     let mut partitions = Partitions::default();
     if matches!(state, State::Ongoing | State::Prepare(_)) {
         for PartitionsSchema {
@@ -106,6 +109,7 @@ pub(crate) fn parse(record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayEr
             partitions.extend(partition_ids.into_iter().map(|index| (&topic, index)));
         }
     }
+
     let transaction = Transaction {
         producer: Producer {
             id: ProducerId(value.producer_id),

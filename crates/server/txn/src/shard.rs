@@ -166,6 +166,7 @@ impl Shard {
                 first_id: self.first_id,
                 spare_id: pending.spare_id,
             };
+
             let reply = match situation.decide(&pending.action) {
                 Ok(Decision::Reply(reply)) => Ok(reply),
                 Ok(Decision::Write(transaction, reply)) => {
@@ -194,6 +195,7 @@ impl Shard {
                 after,
             });
         }
+
         if batch.latest.is_some() {
             self.unconfirmed = Some(UnconfirmedBatch::Change {
                 id: id.clone(),
@@ -248,12 +250,14 @@ impl Shard {
         let Some((id, entry)) = owner else {
             return (Resolution::Unknown, Offset::ZERO);
         };
+
         let id = id.clone();
         let after = entry.written_to;
         let resolution = entry.history.resolve(&entry.transaction, inquiry);
         if resolution.is_none() {
             *out = self.abort(now, &id);
         }
+
         (
             resolution.unwrap_or(Resolution::End(EndOfTransaction::Abort)),
             after,
@@ -283,6 +287,7 @@ impl Shard {
                     out.records.push(records::tombstone(id));
                 }
             });
+
         let pause = if after.is_some() {
             PAGE_PAUSE
         } else {
@@ -352,6 +357,7 @@ impl Coordinator for Shard {
                 ),
                 false => self.timeouts.update(id, transaction, now),
             }
+
             if let State::Prepare(end) = transaction.state {
                 out.effects
                     .push(WriteMarkers::new(id, transaction, end, *written_to));
@@ -426,6 +432,7 @@ impl Coordinator for Shard {
         if let Some(id) = self.completable.first().cloned() {
             return self.complete(now, &id);
         }
+
         if let Some((_, id)) = self
             .timeouts
             .first()
@@ -434,6 +441,7 @@ impl Coordinator for Shard {
         {
             return self.abort(now, &id);
         }
+
         match self.next_expiry.take_if(|page| page.at <= now.instant) {
             Some(page) => self.expire(now, page),
             None => Transition::default(),
@@ -457,6 +465,7 @@ impl Coordinator for Shard {
             .get_mut(&id)
             .expect("its record was replayed")
             .initialized_by = initialized_by;
+
         // The table's copy of the id keeps no request in memory.
         let (id, entry) = self
             .table

@@ -45,11 +45,13 @@ impl Table {
             .get_key_value(id)
             .map_or_else(|| id.detached(), |(id, _)| id.clone());
         self.ending.remove(&id);
+
         let Some(transaction) = transaction else {
             self.entries.remove(&id);
             self.removed_to = written_to;
             return;
         };
+
         if matches!(transaction.state, State::Prepare(_)) {
             self.ending.insert(id.clone());
         }

@@ -173,6 +173,7 @@ impl Access {
         ];
         let tls = self.console.settings.registry_tls.iter();
         settings.extend(tls.map(|(key, value)| (key.as_str(), value.as_str())));
+
         let authorization = self.caller.credentials().map(Credentials::to_header);
         match (upstream.url().credentials(), &authorization) {
             (Some(own), _) => settings.push(("schema.registry.basic.auth.user.info", own)),
@@ -181,6 +182,7 @@ impl Access {
             }
             (None, None) => {}
         }
+
         let config = registry::Config::read(settings)?;
         Ok(config.map(|config| Arc::new(registry::Client::new(config)) as Arc<dyn Registry>))
     }

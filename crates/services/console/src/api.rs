@@ -157,6 +157,7 @@ pub(crate) async fn offsets(
             )
         }));
     }
+
     let listed = admin
         .list_offsets(&specs, IsolationLevel::ReadUncommitted)
         .await;
@@ -187,6 +188,7 @@ impl VisibleCluster {
         );
         let topics = topics?;
         let listed = listed?;
+
         // With Describe on the cluster, a broker lists groups whose offsets the caller may not see.
         let rights = listed
             .found
@@ -202,6 +204,7 @@ impl VisibleCluster {
             .filter(|(_, is_allowed)| *is_allowed);
         let mut groups: Vec<_> = groups.map(|(group, _)| group).collect();
         groups.cold_sort_by(|left, right| left.group_id.cmp(&right.group_id));
+
         let problem = |(broker, error): &(NodeId, client::Error)| {
             format!(
                 "the groups of broker {broker} are missing: {}",

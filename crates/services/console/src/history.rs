@@ -83,6 +83,7 @@ impl Sampler {
 async fn run(console: Weak<Console>, wake: Arc<Notify>) {
     let mut time_lags = sample::TimeLags::default();
     let mut counters = counters::Counters::default();
+
     // Rates need two samples, so the second comes soon.
     let mut is_first = true;
     while let Some(console) = console
@@ -100,6 +101,7 @@ async fn run(console: Weak<Console>, wake: Arc<Notify>) {
             )
             .await
         };
+
         let mut cost = Duration::ZERO;
         match Box::pin(sampled).await {
             Ok(sample) => {
@@ -114,6 +116,7 @@ async fn run(console: Weak<Console>, wake: Arc<Notify>) {
                 console.sampler.history().problem = Some(error.message);
             }
         }
+
         console.sampler.has_sampled.send_replace(true);
         drop(console);
         sleep(MIN_PAUSE).await;

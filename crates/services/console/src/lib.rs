@@ -79,6 +79,7 @@ pub async fn serve(
     options
         .allowed_hosts
         .extend(all().filter_map(|it| Some(it.provider.as_ref()?.console_host())));
+
     let names: Vec<_> = all().map(|it| it.name.clone()).collect();
     let port = listener.local_addr()?.port();
     let stopping = watch::Sender::new(false);
@@ -89,12 +90,14 @@ pub async fn serve(
         stopping.clone(),
     );
     options.security = security;
+
     for other in others {
         let prefix = format!("/clusters/{}", other.name);
         let sessions = login::Sessions::new(port).of_cluster(&other.name);
         let (security, mounted) = site(other, sessions, names.clone(), stopping.clone());
         routes = routes.mount(prefix, security, mounted);
     }
+
     let stop = async move {
         stop.await;
         stopping.send_replace(true);
@@ -116,6 +119,7 @@ fn site(
     if let Some(login) = &mut security.login {
         login.browser_sessions = Some(Arc::clone(&sessions) as _);
     }
+
     let (clients, sampler, replay_lock) = Default::default();
     let console = Arc::new(Console {
         settings,

@@ -82,6 +82,7 @@ async fn log_out(State(console): State<Shared>, caller: Caller, headers: HeaderM
         }
         None => None,
     };
+
     let cookie = cookies::set(
         console.sessions.cookie_name(),
         "",
@@ -150,12 +151,14 @@ async fn callback(
             "this sign-in has expired, or began in another browser; try again",
         ));
     };
+
     let used = cookies::set(
         &attempt.to_cookie().0,
         "",
         Duration::ZERO,
         console.is_secure(&headers),
     );
+
     match Box::pin(redeem(&console, &attempt, callback)).await {
         Ok((session, location)) => {
             let cookies = [used, console.begin_session(session, &headers)];
@@ -187,8 +190,10 @@ async fn redeem(
             format!("the identity provider refused: {reason}"),
         ));
     };
+
     let (identity, tokens) = provider.redeem(&code, attempt).await?;
     let session = Arc::new(Session::with_tokens(Arc::clone(provider), identity, tokens));
+
     // A token that the brokers refuse would lead back to the login page without a word.
     console
         .cluster_of_session(&session)

@@ -72,6 +72,7 @@ impl Upstream {
         if self.judges_callers(&client).await? {
             return Ok(request.header("Authorization", &credentials.to_header()));
         }
+
         match caller.has(&[Operation::Alter.on_cluster()]).await? == [true] {
             true => Ok(request),
             false => Err(Error::new(
@@ -92,6 +93,7 @@ impl Upstream {
         if let Some((_, has_login)) = known {
             return Ok(has_login);
         }
+
         let response = client
             .request(Method::GET, &self.url, self.probe)
             .send()
@@ -169,6 +171,7 @@ async fn forward(
     if settings.is_read_only && !changes_nothing() {
         return Err(read_only::refusal());
     }
+
     let may_show_records = || match kind {
         "sql" => !method.is_safe() && !read_only::sql_post_reads_no_records(path, &body),
         _ => web::percent_decode(path).contains("/config/preview"),
@@ -179,11 +182,13 @@ async fn forward(
         );
         return Err(Error::new(StatusCode::FORBIDDEN, message));
     }
+
     if !changes_nothing() && !path.ends_with("/config/validate") {
         caller.describe_change(uri.query().unwrap_or_default().to_owned());
     }
     let mut client = web::Client::new();
     (client.timeout, client.tls) = (Some(TIMEOUT), upstream.tls.clone());
+
     let mut authorization = None;
     let administrator = [Operation::Alter.on_cluster()];
     if let Some(credentials) = caller.credentials() {
@@ -194,6 +199,7 @@ async fn forward(
             false => caller.require(&administrator).await?,
         }
     }
+
     let target = uri
         .query()
         .map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
@@ -207,6 +213,7 @@ async fn forward(
     if let Some(authorization) = &authorization {
         request = request.header("Authorization", authorization);
     }
+
     if (kind, path) != ("sql", "/query-stream") {
         let response = request.header("Accept", "application/json").send().await?;
         let may_quote = settings.refuses_unmasked() && kind != "registry";
@@ -217,6 +224,7 @@ async fn forward(
         };
         return Ok(as_data(response.status, body.into()));
     }
+
     let stream_id = crate::login::random_id();
     let response = request
         .header(web::STREAM_ID_HEADER, &stream_id)

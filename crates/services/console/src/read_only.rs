@@ -92,6 +92,7 @@ mod tests {
                 "{body}"
             );
         }
+
         let adhoc = br#"{"sql":"WITH a AS (SELECT 1::int) TABLE a;"}"#;
         assert!(
             allows_sql_post("/query-stream", adhoc)

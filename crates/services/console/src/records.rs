@@ -110,12 +110,14 @@ pub(crate) async fn read(
         .caller
         .require(&[Operation::Read.on_topic(topic.as_str())])
         .await?;
+
     let limit = search.limit.unwrap_or(DEFAULT_LIMIT);
     if !(1..=MAX_LIMIT).contains(&limit) {
         return Err(Error::bad_request(format!(
             "the limit must be from 1 to {MAX_LIMIT}, but is {limit}"
         )));
     }
+
     let mut scanner = Scanner::new(
         View::new(&access, &topic, &search)?,
         Filter::new(&search)?,
@@ -125,6 +127,7 @@ pub(crate) async fn read(
         // Reading a queue needs no right on the group of replays.
         scanner.replays = Box::pin(History::fetch(&access.admin)).await.ok();
     }
+
     let topic = access
         .cluster
         .fresh_topic(&topic, OnUnknownTopic::Fail)
@@ -167,6 +170,7 @@ pub(crate) async fn read(
             () = stopped => {}
         }
     });
+
     let body = stream::poll_fn(move |context| {
         receiver
             .poll_recv(context)
@@ -201,6 +205,7 @@ async fn first_cursor(
         }
         .into());
     }
+
     let chosen = topic
         .partitions
         .iter()
@@ -218,6 +223,7 @@ async fn first_cursor(
             .await
             .all::<BTreeMap<_, _>>()
     };
+
     // In this order, a record that arrives in between is not taken for one that is held back.
     let high_watermarks = list(OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?;
     let ends = list(OffsetSpec::Latest, isolation).await?;
@@ -229,6 +235,7 @@ async fn first_cursor(
         Origin::Offset => (OffsetSpec::Earliest, integer("the offset", &search.at)?),
         Origin::Newest | Origin::Oldest | Origin::Live => (OffsetSpec::Earliest, 0),
     };
+
     let [mut cursor, mut tail, mut held] = <[Cursor; 3]>::default();
     for (at, start) in list(spec, isolation).await? {
         let end = ends.get(&at).and_then(|end| end.offset).unwrap_or(0);
@@ -242,6 +249,7 @@ async fn first_cursor(
                 .unwrap_or(0),
         );
     }
+
     let mut lines =
         line(&json!({ "start": { "tail": tail.to_string(), "held": held.to_string() } }));
     if !offline.is_empty() {
@@ -255,6 +263,7 @@ async fn first_cursor(
         );
         lines += &line(&json!({ "warning": warning }));
     }
+
     Ok((
         if search.from == Origin::Live {
             tail
@@ -295,6 +304,7 @@ impl Reader {
             allow_auto_create_topics: false,
             ..consumer::Config::default()
         };
+
         let mut consumer = Consumer::new(&self.cluster, config);
         let start = |(partition, range): (i32, std::ops::Range<i64>)| {
             (

@@ -132,16 +132,19 @@ impl Settings {
                 own.entry(AUTHENTICATION.to_owned())
                     .or_insert_with(|| "cluster".to_owned());
             }
+
             let security = SecuritySettings::read(Dialect::Mainstem, &own)?;
             notices.extend_from_slice(security.notices());
             if security.has_certificate_users() && (client.sasl.is_some() || client.tls.is_none()) {
                 let reason = "the console speaks for these users with its own certificate; use `security.protocol=SSL`";
                 return Err(Refusal::new(AUTHENTICATION, "certificate", reason));
             }
+
             if provider.is_some() && !security.has_login() {
                 let reason = "the brokers check the tokens, so single sign-on needs a listener with SASL, and a port with a login";
                 return Err(Refusal::new(oidc::ISSUER, &own[oidc::ISSUER], reason));
             }
+
             let registry =
                 registry_url(&own).map(|url| upstream(REGISTRY, &url, &registry_tls, "/subjects"));
             let with_prefix = |(key, value)| (format!("schema.registry.{key}"), value);
@@ -176,10 +179,12 @@ impl Settings {
                 notices: std::mem::take(&mut notices),
             })
         };
+
         let mut first = read().map_err(|refusal: Refusal| Refusals(vec![refusal]))?;
         if first.refuses_unmasked() {
             mask::hide_quoting_topics(&mut first.masks);
         }
+
         clusters::add_others(&mut first, properties)?;
         Ok(first)
     }
@@ -262,6 +267,7 @@ fn client_config(
         && properties
             .get(OWN_TOKEN_ENDPOINT)
             .is_none_or(|url| url.trim().is_empty());
+
     if let Some(provider) = provider.filter(|_| needs_tokens) {
         if !provider.has_secret() {
             let reason = "with OAUTHBEARER, the console needs it to fetch a token for its charts";
@@ -270,6 +276,7 @@ fn client_config(
         let tokens = ClientCredentials::new(Arc::clone(provider), properties.remove(OWN_SCOPE));
         config.sasl = Some(Sasl::OauthBearer(Arc::new(tokens)));
     }
+
     let warnings = client::Properties::from_iter(properties).apply(&mut config);
     let warnings = warnings
         .map_err(|error| Refusal::new("client properties", "[hidden]", error.to_string()))?;

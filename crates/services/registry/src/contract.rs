@@ -114,6 +114,7 @@ impl Contract {
             hash.update(&reference.subject);
             hash.update(reference.version.to_be_bytes());
         }
+
         if let Some(metadata) = &self.metadata {
             hash.update([1]);
             let tags = metadata
@@ -128,6 +129,7 @@ impl Contract {
                 .chain(&metadata.sensitive)
                 .for_each(|text| hash.update(text));
         }
+
         if let Some(rule_set) = &self.rule_set {
             hash.update([1]);
             rule_set.rules().for_each(|rule| rule.hash(&mut hash));
@@ -210,12 +212,14 @@ impl From<Map<String, Value>> for Rule {
                 .map(Value::from)
                 .collect();
         }
+
         if let Some(Value::Object(params)) = fields.get_mut("params") {
             params.sort_keys();
             params
                 .values_mut()
                 .for_each(|value| *value = text_of(value).into());
         }
+
         fields.retain(|_, value| match value {
             Value::Null => false,
             Value::String(text) => !text.is_empty(),
@@ -252,6 +256,7 @@ impl Rule {
             "onFailure",
             "disabled",
         ];
+
         for value in fields.into_iter().filter_map(|field| self.0.get(field)) {
             match value {
                 Value::String(text) => hash.update(text),

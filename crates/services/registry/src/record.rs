@@ -128,6 +128,7 @@ impl Key {
             };
             format!(r#"{{"keytype":"{keytype}","subject":{subject},"magic":0}}"#)
         };
+
         let text = match self {
             Self::Schema { subject, version } => {
                 format!(

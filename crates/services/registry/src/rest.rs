@@ -105,6 +105,7 @@ pub(crate) fn table() -> Routes<Arc<Shared>> {
         GET "/v1/metadata/version" LOGIN status::version;
         GET "/v1/metadata/deployment" LOGIN status::deployment;
     }
+
     let others: [(_, Handler); 6] = [
         ((Method::GET, "/", LOGIN), |call| {
             Box::pin(status::root(call))
@@ -171,6 +172,7 @@ async fn respond(
     shared
         .requests
         .count(response.status().as_u16(), started.elapsed());
+
     if response.status() != StatusCode::NO_CONTENT {
         response
             .headers_mut()
@@ -193,6 +195,7 @@ async fn answer(mut call: Call, handler: Handler) -> Result<Response> {
         let _ = timeout(CATCH_UP_TIMEOUT, call.shared.catch_up(false)).await;
         call.state = call.shared.state();
     }
+
     match handler(&call).await {
         Err(error)
             if (error.status() == 404 || error.is_missing_reference)
@@ -236,6 +239,7 @@ pub(crate) fn finish(router: Router<Arc<Shared>>, shared: Arc<Shared>) -> Router
                     "catalog" => Some("the catalog"),
                     _ => None,
                 });
+
         let reason = feature.map_or_else(
             || format!("there is no route {method} {}", uri.path()),
             |feature| format!("this registry does not support {feature}"),
@@ -245,6 +249,7 @@ pub(crate) fn finish(router: Router<Arc<Shared>>, shared: Arc<Shared>) -> Router
             &format!("HTTP 404 Not Found: {reason}"),
         )
     };
+
     let not_allowed = || async {
         refusal(
             StatusCode::METHOD_NOT_ALLOWED,

@@ -123,6 +123,7 @@ impl Server {
             parsers: Arc::new(Semaphore::new(MAX_PARSERS)),
             settings,
         });
+
         let mut reader = Reader::new(Arc::clone(&shared), receiver);
         match reader.catch_up(!shared.settings.is_embedded).await {
             // Its node goes on, so it reports the problem until that is corrected.
@@ -145,6 +146,7 @@ impl Server {
         background.spawn(Box::pin(reader.follow()));
         background.spawn(Box::pin(Arc::clone(&shared).repair()));
         background.spawn(Box::pin(Arc::clone(&shared).back_up_ids()));
+
         let routes = rest::table().map(|router| rest::finish(router, Arc::clone(&shared)));
         let http = web::serve_routes(
             listener,
@@ -153,6 +155,7 @@ impl Server {
             rest::refusal,
             stop,
         );
+
         let mut member = None;
         let result = select! {
             served = Box::pin(http) => served.map_err(Error::Serve),

@@ -322,6 +322,7 @@ impl Settings {
         forwarding.connect_timeout = given.millis("leader.connect.timeout.ms", 5_000)?;
         forwarding.timeout = Some(given.millis("leader.read.timeout.ms", 60_000)?);
         forwarding.tls = http.security.client_tls();
+
         let defaults = producer::Config::default();
         Ok(Self {
             producer: producer::Config {
@@ -439,11 +440,13 @@ impl<'a> Reader<'a> {
                 properties.set(key, value);
             }
         }
+
         let key = "kafkastore.bootstrap.servers";
         if let (None, Some(zookeeper)) = (self.text(key), self.text("kafkastore.connection.url")) {
             let reason = format!("ZooKeeper is not used; name the brokers in `{key}`");
             return Err(Refusal::new("kafkastore.connection.url", zookeeper, reason));
         }
+
         // Each address can begin with its security protocol, as in `SSL://broker:9093`.
         let servers = self.text(key).unwrap_or("localhost:9092");
         let mut addresses = Vec::new();
@@ -454,12 +457,14 @@ impl<'a> Reader<'a> {
             let (scheme, address) = entry.split_once("://").unwrap_or((protocol, entry));
             addresses.extend(scheme.eq_ignore_ascii_case(protocol).then_some(address));
         }
+
         if addresses.is_empty() {
             let reason = format!(
                 "no address has the protocol {protocol}; set `kafkastore.security.protocol`"
             );
             return Err(Refusal::new(key, servers, reason));
         }
+
         properties.set("bootstrap.servers", addresses.join(","));
         let mut config = client::Config::new(Vec::new());
         config.client_id = "schema-registry".to_owned();
@@ -493,6 +498,7 @@ impl<'a> Reader<'a> {
         if port.is_some() && self.text("listeners").is_some() {
             notices.push(Notice::new("port", "`listeners` names the port"));
         }
+
         let text = self.text("listeners").unwrap_or(&default);
         let invalid = |_| {
             Refusal::new(
@@ -501,6 +507,7 @@ impl<'a> Reader<'a> {
                 "write it as http://HOST:PORT or https://HOST:PORT",
             )
         };
+
         let (first, others) = web::Listener::parse(text).map_err(invalid)?;
         let notice = |other| {
             Notice::new(
@@ -530,12 +537,14 @@ impl<'a> Reader<'a> {
                 "the port has no TLS, and those of the cluster begin with `kafkastore.`",
             )
         }));
+
         let mut options = web::ServerOptions::new("schema registry");
         options.security = security.open_with_cluster(
             &client.bootstrap,
             client.tls.as_ref(),
             client.sasl.as_ref(),
         )?;
+
         let limit = self.number("size.limit.filter.max.request.body.size", 1 << 20)?;
         options.max_body_bytes = if self.flag("size.limit.filter.enabled", false)? {
             limit
@@ -546,6 +555,7 @@ impl<'a> Reader<'a> {
         options
             .allowed_hosts
             .extend(self.text("host.name").map(str::to_owned));
+
         let origins = self
             .text("access.control.allow.origin")
             .into_iter()
@@ -569,6 +579,7 @@ impl<'a> Reader<'a> {
             .0
             .iter()
             .filter_map(|(key, value)| Some((key.strip_prefix(TOPIC_CONFIG)?, value)));
+
         if let Some((key, value)) = configs
             .clone()
             .find(|(key, value)| *key == "cleanup.policy" && *value != "compact")
@@ -576,6 +587,7 @@ impl<'a> Reader<'a> {
             let reason = "retention would delete schemas; remove it";
             return Err(Refusal::new(&format!("{TOPIC_CONFIG}{key}"), value, reason));
         }
+
         let configs = configs
             .filter(|(key, _)| *key != "cleanup.policy")
             .map(|(key, value)| (key, value.as_str()));
@@ -604,6 +616,7 @@ impl<'a> Reader<'a> {
             rebalance_timeout: self.millis("kafkagroup.rebalance.timeout.ms", 300_000)?,
             ..group::Config::new(group_id)
         };
+
         if group.heartbeat_interval >= group.session_timeout {
             let key = "kafkagroup.heartbeat.interval.ms";
             let value = group.heartbeat_interval.as_millis().to_string();
@@ -613,6 +626,7 @@ impl<'a> Reader<'a> {
                 "it must be less than `kafkagroup.session.timeout.ms`",
             ));
         }
+
         Ok(ElectionSettings {
             group,
             host: self

@@ -280,6 +280,7 @@ fn a_setting_is_obeyed_named_or_refused() {
         ["debug"]
     );
     assert_eq!(settings.client.bootstrap, ["a:1".parse().unwrap()]);
+
     for (text, words) in [
         ("resource.extension.class=a.B", "Java classes"),
         ("metadata.encoder.secret=x", "cannot be encrypted"),
@@ -308,6 +309,7 @@ fn a_setting_is_obeyed_named_or_refused() {
         let error = review(text).unwrap_err();
         assert!(error.contains(words), "{text}: {error}");
     }
+
     assert!(
         Settings::review(&Properties::new())
             .unwrap()

@@ -35,12 +35,14 @@ pub async fn send(
         .parse::<Method>()
         .map_err(|error| invalid(error.to_string()))?;
     let mut client = Client::new();
+
     // An ASSERT statement can wait for any time.
     client.timeout = None;
     let mut request = client.request(method, &url, path);
     if let Some(body) = body {
         request = request.json(body.to_owned());
     }
+
     let body = request.stream().await?;
     Ok(Response {
         status: body.status().as_u16(),

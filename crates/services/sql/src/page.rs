@@ -29,8 +29,10 @@ pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
 async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     server.ready().await?;
+
     // At an editor, the last semicolon may be missing.
     let complete = format!("{}\n;", request.ksql);
+
     // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the next run passes over it.
     let mut denied = BTreeSet::new();
     let checked = loop {
@@ -40,6 +42,7 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
             .declarations(&text::split(&complete).statements, &dry_run.session)
             .await?;
         dry_run.denied.clone_from(&denied);
+
         let (checked, assumed) = server
             .compute(move || (check::check(&script, &mut dry_run), dry_run.assumed))
             .await?;
@@ -51,6 +54,7 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
                     .collect(),
             )
             .await?;
+
         if missing.is_empty() {
             break checked;
         }
@@ -80,6 +84,7 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
             .advice
             .iter()
             .fold(refusal.message.clone(), |all, advice| all + "\n" + advice);
+
         let Err(better) = server
             .check_adhoc(text, &adhoc.session, Arc::clone(&adhoc.engine), &message)
             .await
@@ -87,6 +92,7 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
             *problem = None;
             continue;
         };
+
         if let Some((explanation, offset)) = better {
             *problem = Some(adhoc.problem(text, &explanation, offset));
         }

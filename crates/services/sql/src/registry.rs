@@ -34,6 +34,7 @@ pub fn with_columns(
         let Some(topic) = &properties.topic else {
             return Ok(parsed);
         };
+
         for is_key in [true, false] {
             let (part, id, given) = if is_key {
                 ("key", properties.key_schema_id, &properties.key_format)
@@ -44,10 +45,12 @@ pub fn with_columns(
                     &properties.value_format,
                 )
             };
+
             let info = given.clone().or(settings.format(part)?);
             let Some(info) = info.filter(|info| info.format.infers_schema()) else {
                 continue;
             };
+
             let info = SourceProperties::with_options(&create.properties, part, info)?;
             let is_of_part = |column: &Column| match column.role {
                 ColumnRole::Key | ColumnRole::PrimaryKey => is_key,
@@ -57,6 +60,7 @@ pub fn with_columns(
             if create.columns.iter().any(is_of_part) {
                 continue;
             }
+
             let topic = Topic {
                 registry: Some(registry),
                 name: topic,
@@ -69,6 +73,7 @@ pub fn with_columns(
             if info.is_debezium() {
                 found = changed_columns(&found, &create.columns)?;
             }
+
             let at = if is_key { 0 } else { create.columns.len() };
             create.columns.splice(at..at, found);
         }
@@ -92,6 +97,7 @@ fn changed_columns(event: &[Column], key: &[Column]) -> Result<Vec<Column>> {
             "ENVELOPE needs a schema with the field `after` in the Schema Registry, or a list of columns.",
         ));
     };
+
     let values = fields
         .iter()
         .filter(|field| key.iter().all(|column| column.name != field.name));
@@ -119,6 +125,7 @@ fn columns(
     else {
         return Ok(Vec::new());
     };
+
     let Some(language) = format_of(info.format) else {
         return Ok(Vec::new());
     };
@@ -144,6 +151,7 @@ fn columns(
         Err(error @ schema::Error::NotFound(_)) => return Err(missing(&error)),
         Err(error) => return Err(error.into()),
     };
+
     if let Some(found) = registry
         .schema(id_found)
         .ok()
@@ -160,6 +168,7 @@ fn columns(
             found.format, language, found.format,
         )));
     }
+
     let codec = schema_codec(info, language, registry, is_key);
     let schema = codec.schema(id_found).map_err(|error| match error {
         schema::Error::NotFound(_) => missing(&error),
@@ -168,11 +177,13 @@ fn columns(
             "The schema for message {part}s on topic '{name}' cannot be used: {other}"
         )),
     })?;
+
     let role = match (is_key, kind) {
         (false, _) => ColumnRole::Value,
         (true, SourceKind::Stream) => ColumnRole::Key,
         (true, SourceKind::Table) => ColumnRole::PrimaryKey,
     };
+
     // The names of a schema that is asked for by its id are kept as they are.
     let upper = id.is_none();
     let column = |name: String, kind| Column {
@@ -181,6 +192,7 @@ fn columns(
         role: role.clone(),
         at: Location::default(),
     };
+
     if bare {
         let name = if is_key { "ROWKEY" } else { "ROWVAL" };
         let kind = sql_type(&schema, upper).ok_or_else(|| {
@@ -190,12 +202,14 @@ fn columns(
         })?;
         return Ok(vec![column(name.to_owned(), kind)]);
     }
+
     let Some(fields) = schema.fields() else {
         return Err(Error::new(
             "Schema returned from schema registry is anonymous type. To use this schema with ksqlDB, set \
              'WRAP_SINGLE_VALUE=false' in the WITH clause properties.",
         ));
     };
+
     // Columns of a type that SQL does not have are left out.
     let found = fields.iter().filter_map(|field| {
         Some(column(
@@ -204,6 +218,7 @@ fn columns(
         ))
     });
     let found: Vec<Column> = found.collect();
+
     if found.is_empty() {
         return Err(Error::new(format!(
             "Schema for message {part}s on topic '{name}' cannot be used: Schema does not include any columns with types \
@@ -229,12 +244,14 @@ pub(crate) fn message_notices(
             && info.format == Format::Protobuf
             && !info.properties.contains_key("fullSchemaName"))
         .then_some(())?;
+
         let mut record = Vec::new();
         SchemaId::Id(info.reader_schema_id()?).write(&mut record);
         record.extend(SECOND_MESSAGE);
         schema_codec(info, format_of(info.format)?, registry, false)
             .decode(&record.into())
             .ok()?;
+
         let reason = format!(
             "the columns are those of its first message; {part}_SCHEMA_FULL_NAME chooses another"
         );
@@ -256,6 +273,7 @@ pub(crate) fn note_reader_schemas(plan: &mut Plan, registry: &dyn Registry) -> R
     else {
         return Ok(());
     };
+
     let Formats {
         key_format,
         value_format,
@@ -302,6 +320,7 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
         key_features,
         value_features,
     } = &create.formats;
+
     for (part, info, features, own) in [
         (
             "key",
@@ -323,6 +342,7 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
         else {
             continue;
         };
+
         if !info.format.infers_schema() {
             let part = part.to_uppercase();
             let format = info.format;
@@ -331,6 +351,7 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
                  {format}."
             )));
         }
+
         let topic = Topic {
             registry: Some(registry),
             name: &create.topic_name,
@@ -349,6 +370,7 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
             .filter(differs)
             .map(|(_, it)| it.clone())
             .collect();
+
         if !changed.is_empty() {
             let registered = registered
                 .into_iter()
@@ -441,12 +463,14 @@ pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<
     let Some(create) = plan.created() else {
         return Ok(found);
     };
+
     let Formats {
         key_format,
         value_format,
         key_features,
         value_features,
     } = &create.formats;
+
     for (is_key, info, features, columns) in [
         (true, key_format, key_features, create.schema.key_fields()),
         (false, value_format, value_features, create.schema.fields()),
@@ -469,6 +493,7 @@ pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<
             Ok(_) | Err(schema::Error::NotFound(_)) => {}
             Err(error) => return Err(Error::new(error.to_string())),
         }
+
         let codec = Codec::for_topic(info, features, columns, topic);
         found.push(codec.map_err(|error| {
             Error::new(format!(

@@ -79,6 +79,7 @@ fn options(server: &Server) -> web::ServerOptions {
     let mut options = web::ServerOptions::new("SQL");
     options.max_body_bytes = MAX_BODY_BYTES;
     options.streaming_paths = vec!["/inserts-stream"];
+
     // Whoever has bound the listener reports an invalid address.
     for name in ["listeners", "ksql.advertised.listener"] {
         let listener = web::Listener::parse(&setting(name)).ok();
@@ -88,6 +89,7 @@ fn options(server: &Server) -> web::ServerOptions {
                 .flat_map(|(first, _)| [first.advertised_host(), first.host]),
         );
     }
+
     let origins = setting("access.control.allow.origin");
     options.allowed_origins = origins
         .split(',')
@@ -178,6 +180,7 @@ fn check_type(headers: &HeaderMap) -> RestResult<()> {
         .unwrap_or_default()
         .trim()
         .to_ascii_lowercase();
+
     // Browsers from before 2020 do not say where a form comes from. JSON fits only into forms of these types. What curl sends
     // unless told otherwise is the third type of forms, in which a browser writes a brace as %7B.
     if matches!(kind.as_str(), "text/plain" | "multipart/form-data") {
@@ -262,6 +265,7 @@ async fn query_stream(
     let request: Statements = body(&headers, &bytes)?;
     let session = request.session();
     let caller = caller(&headers);
+
     // ksqlDB's clients get ksqlDB's refusals, and know no warnings among rows.
     let rows = if uri.query() == Some("adhoc=true") && !accepts_json(&headers) {
         Box::pin(server.select_or_adhoc(&request.ksql, &session, &caller)).await?
@@ -311,10 +315,12 @@ async fn inserts_stream(
         Some(exact) => exact.to_owned(),
         None => target.to_uppercase(),
     };
+
     if !server.has_source(&target) {
         let message = format!("Cannot insert values into an unknown stream/table: {target}");
         return Err(Failure::bad_request(message));
     }
+
     server.require_insert(&target).await?;
     let (sender, acks) = mpsc::channel::<String>(MAX_PENDING_ACKS);
     tokio::spawn(async move {
@@ -333,6 +339,7 @@ async fn inserts_stream(
                     return;
                 }
             };
+
             if sender
                 .send(ack(number, result.as_ref().err()))
                 .await
@@ -343,6 +350,7 @@ async fn inserts_stream(
             number += 1;
         }
     });
+
     let is_array = accepts_json(&headers);
     let acks =
         futures_util::stream::unfold((Some(acks), 0_u64), move |(acks, number)| async move {
@@ -357,6 +365,7 @@ async fn inserts_stream(
             };
             Some((Ok::<_, Infallible>(Bytes::from(piece)), (acks, number + 1)))
         });
+
     let kind = if is_array { JSON } else { DELIMITED };
     Ok(([(header::CONTENT_TYPE, kind)], Body::from_stream(acks)).into_response())
 }

@@ -183,6 +183,7 @@ impl Server {
         if let Some(applications) = parts.queries.applications() {
             applications.attach(&services);
         }
+
         let inner = Inner {
             security: Default::default(),
             command_failure: Default::default(),

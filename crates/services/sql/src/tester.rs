@@ -140,6 +140,7 @@ impl Bench {
             }
             _ => {}
         }
+
         self.engine.number_next_query(self.number);
         let outcome = self
             .engine
@@ -196,6 +197,7 @@ impl Bench {
             register(plan, &self.registry())?;
             self.number += u64::from(plan.query_plan.is_some());
         }
+
         if let Some(topic) = &write.creates {
             let replicas = topic.replicas.map_or(DEFAULT_TOPIC.replicas, i32::from);
             self.topics.insert(
@@ -206,6 +208,7 @@ impl Bench {
                 },
             );
         }
+
         let actions = self.engine.apply_next(&write);
         if let Some(status) = self
             .engine
@@ -214,6 +217,7 @@ impl Bench {
         {
             return Err(Error::new(status.message.clone()));
         }
+
         if let Some(topic) = write.deletes {
             self.topics.remove(&topic);
             self.records.retain(|(name, _)| *name != topic);

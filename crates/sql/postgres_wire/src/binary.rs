@@ -62,6 +62,7 @@ pub(crate) fn write(value: &Value, kind: Type, out: &mut Vec<u8>) {
             }
         }
     }
+
     let length = (out.len() - start) as u32;
     out[start - 4..start].copy_from_slice(&length.to_be_bytes());
 }
@@ -99,6 +100,7 @@ fn write_numeric(text: &str, out: &mut Vec<u8>) {
             .map(|it| number(it) * 10_u16.pow(4 - it.len() as u32)),
     );
     while groups.pop_if(|group| *group == 0).is_some() {}
+
     let zeros = groups.iter().take_while(|group| **group == 0).count();
     out.put_u16((groups.len() - zeros) as u16);
     out.put_i16(if groups.is_empty() {
@@ -186,6 +188,7 @@ fn read_array(reader: &mut Reader<'_>, kind: Type) -> Result<Value> {
             format!("the elements of a parameter of the type {kind} have the type OID {oid}");
         return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
     }
+
     let (length, first) = match dimensions {
         0 => (0, 0),
         1 => (reader.i32()?.cast_unsigned(), reader.i32()?),
@@ -196,6 +199,7 @@ fn read_array(reader: &mut Reader<'_>, kind: Type) -> Result<Value> {
             "an array with the lower bound {first}"
         )));
     }
+
     let items = (0..length).map(|_| {
         reader
             .value()?
@@ -219,6 +223,7 @@ fn read_numeric(reader: &mut Reader<'_>) -> Result<String> {
         0xc000 | 0xd000 | 0xf000 => return Err(unsupported("a numeric that is NaN or infinite")),
         _ => return Err(invalid(Type::Numeric)),
     });
+
     let fraction_groups = i32::from(scale.div_ceil(4));
     if weight.max(0) + fraction_groups > i32::from(count) + MAX_IMPLIED_GROUPS {
         let error = Error::new(
@@ -227,6 +232,7 @@ fn read_numeric(reader: &mut Reader<'_>) -> Result<String> {
         );
         return Err(error.with_hint("Send it as text."));
     }
+
     for power in (-fraction_groups..=weight.max(0)).rev() {
         let group = usize::try_from(weight - power)
             .ok()
@@ -237,6 +243,7 @@ fn read_numeric(reader: &mut Reader<'_>) -> Result<String> {
             group.unwrap_or(&0)
         );
     }
+
     text.truncate(text.len() - usize::from(scale.wrapping_neg() % 4));
     Ok(text)
 }

@@ -126,6 +126,7 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
         _ if whole.is_any(OTHER_STATEMENTS) => return refuse(&first),
         _ => session::parse(&first, tokens)?.unwrap_or(Command::Run),
     };
+
     match command {
         Command::Run => Ok((command, Some(Body::rest(&mut whole)))),
         _ if tokens.is_at_end() => Ok((command, body)),

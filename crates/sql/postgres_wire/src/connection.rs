@@ -147,16 +147,19 @@ impl Connection {
         };
         let mut rest = &self.input[..];
         let mut next = Next::Read;
+
         while next == Next::Read
             && let Some((tag, body)) = self.phase.take_message(&mut rest)?
         {
             next = self.phase.handle(tag, Reader(body), link)?;
             link.flush_if_full()?;
         }
+
         if let Phase::Open(session) = &mut self.phase {
             // Tables can change while the client is silent.
             session.context = None;
         }
+
         // Anybody on the path can have written what came before the handshake.
         let used = self.input.len() - if next == Next::Read { rest.len() } else { 0 };
         if used > 0 {
@@ -178,12 +181,14 @@ impl Phase {
         let Some(length) = input.get(tag_bytes..).and_then(<[u8]>::first_chunk) else {
             return Ok(None);
         };
+
         let length = u32::from_be_bytes(*length) as usize;
         if !(4..=max).contains(&length) {
             return Err(violation(&format!(
                 "invalid message length {length}; the maximum is {max} bytes"
             )));
         }
+
         Ok(input
             .split_off(..tag_bytes + length)
             .map(|message| (message[0], &message[tag_bytes + 4..])))

@@ -22,6 +22,7 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
         };
         tokens.require(")").map(|()| body)
     };
+
     let body = if tokens.eat("(") {
         in_parentheses(tokens)?
     } else {
@@ -38,11 +39,13 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
             start: None,
         }
     };
+
     if tokens.is_any("from") {
         return Err(unsupported("COPY FROM")
             .with_hint("Use INSERT, or `mainstem produce`.")
             .at(tokens.offset));
     }
+
     tokens.require("to")?;
     if !tokens.eat("stdout") {
         let error = unsupported("COPY to a file or a program of the server");
@@ -89,6 +92,7 @@ impl CopyFormat {
                 break;
             }
         }
+
         if is_list {
             tokens.require(")")?;
         }
@@ -102,6 +106,7 @@ impl CopyFormat {
             tokens.name()?
         };
         tokens.eat("as");
+
         match name.as_str() {
             "csv" | "binary" if !is_list => self.set("format", &name),
             "header" if !is_list || tokens.is_any(", )") => self.set(&name, "on"),
@@ -156,12 +161,14 @@ impl CopyFormat {
         {
             return Err(unsupported("quoting in another format than CSV"));
         }
+
         if self.is_binary() && (self.has_header || self.delimiter.is_some() || self.null.is_some())
         {
             return Err(unsupported(
                 "HEADER, DELIMITER or NULL in the binary format",
             ));
         }
+
         let delimiter = self.delimiter();
         let is_reserved = match self.kind {
             Kind::Csv => delimiter == self.quote(),
@@ -173,6 +180,7 @@ impl CopyFormat {
                 &char::from(delimiter).to_string(),
             ));
         }
+
         if self.null().bytes().any(|byte| self.is_special(byte)) {
             return Err(invalid_value("null", self.null()));
         }
@@ -213,6 +221,7 @@ impl CopyFormat {
                 name,
             ));
         }
+
         let start = output.start(b'H');
         output.0.push(self.is_binary().into());
         output.0.put_u16(columns.len() as u16);
@@ -220,6 +229,7 @@ impl CopyFormat {
             .iter()
             .for_each(|_| output.0.put_u16(self.is_binary().into()));
         output.finish(start);
+
         if self.has_header {
             let start = output.start(b'd');
             for (index, column) in columns.iter().enumerate() {
@@ -267,6 +277,7 @@ impl CopyFormat {
             }
             output.check_row_size(start)?;
         }
+
         output.0.push(b'\n');
         Ok(())
     }

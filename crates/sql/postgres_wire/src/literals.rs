@@ -28,6 +28,7 @@ pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context)
         );
         tokens.next();
     }
+
     if types.contains(&Type::Unknown) {
         match emit_offset(statement).map(|end| context.prepare(&statement[..end], &types)) {
             Some(Ok(query)) => {
@@ -39,6 +40,7 @@ pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context)
             _ => infer_from_insert(Tokens::new(statement), &mut types, context).unwrap_or_default(),
         }
     }
+
     // Those columns are numbers in this dialect.
     times
         .into_iter()
@@ -75,6 +77,7 @@ fn infer_from_insert(mut tokens: Tokens<'_>, types: &mut [Type], context: &Conte
         columns = tokens.names(",").ok()?.iter().map(kind).collect();
         tokens.next();
     }
+
     while tokens.eat_any("values ,") && tokens.eat("(") {
         for kind in &columns {
             if let Some(index) = tokens

@@ -167,6 +167,7 @@ impl Output {
             .filter(|_| !statement.is_empty())
             .and_then(|offset| statement.get(..offset));
         let position = before.map(|before| (before.chars().count() + 1).to_string());
+
         for (field, text) in [
             (b'S', Some(severity)),
             (b'V', Some(severity)),
@@ -185,6 +186,7 @@ impl Output {
                 self.string(text);
             }
         }
+
         self.0.push(0);
         self.finish(start);
     }

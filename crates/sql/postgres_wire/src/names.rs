@@ -8,6 +8,7 @@ pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
     if !tokens.is_any("insert delete select with") {
         return unfolded;
     }
+
     let mut quoted = Vec::new();
     let mut follows_keyword = false;
     let has_quotes = statement.contains('"');
@@ -17,10 +18,12 @@ pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
             unfolded.replace_range(start..tokens.offset, &" ".repeat(tokens.offset - start));
             continue;
         }
+
         if follows_keyword && has_quotes {
             // The engine reports what is wrong with the name.
             let _ = tokens.clone().name().and_then(|name| database.table(&name));
         }
+
         follows_keyword = tokens.is_any("into from join");
         quoted.extend(
             tokens
@@ -29,6 +32,7 @@ pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
                 .map(|token| start..start + token.len()),
         );
     }
+
     for range in quoted {
         if database.is_folded(statement[range.clone()].trim_matches('"')) {
             unfolded[range].make_ascii_uppercase();

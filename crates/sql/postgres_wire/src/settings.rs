@@ -167,6 +167,7 @@ impl Settings {
         let value = rule.normalize(name, value.unwrap_or(default), default)?;
         let layers = Arc::make_mut(&mut self.0);
         layers.local.remove(name);
+
         let values = if is_local || is_of_transaction(name) {
             &mut layers.local
         } else {

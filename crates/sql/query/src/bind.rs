@@ -63,6 +63,7 @@ pub(crate) fn bind(
         expression_count: 0,
         depth: 0,
     };
+
     let relation = binder.query(query)?;
     let mut parameters = Vec::new();
     for parameter in &binder.parameters {
@@ -75,6 +76,7 @@ pub(crate) fn bind(
         }
         parameters.push(parameter.kind.or_text());
     }
+
     // Two uses of a parameter may have assumed different types.
     if binder
         .parameters
@@ -83,6 +85,7 @@ pub(crate) fn bind(
     {
         return bind(query, &parameters, catalog, options);
     }
+
     binder.add_query(relation.plan, slots(&relation.columns), Usage::Direct);
     let columns = relation
         .columns
@@ -94,6 +97,7 @@ pub(crate) fn bind(
             },
             _ => column,
         });
+
     let plan_bytes = 2 * size_of::<Expr>() * (binder.expression_count + binder.program.slot_count);
     Ok((
         binder.program,

@@ -175,6 +175,7 @@ impl Function {
                     .split(", ")
                     .map(|column| column.split_once(' ').unwrap_or(("", column)));
                 let results: Vec<_> = columns.map(|(name, kind)| (name, pattern(kind))).collect();
+
                 for name in names.split(' ') {
                     functions.push(Arc::new(Self {
                         name: name.replace('T', kind),
@@ -248,12 +249,14 @@ impl Function {
         {
             return body(call);
         }
+
         let value = self.run(call)?;
         let mut rows = if self.returns_rows {
             value.items().to_vec()
         } else {
             vec![value]
         };
+
         for row in rows.iter_mut().filter(|_| self.results.len() > 1) {
             let field = |((name, pattern), value): (&(&str, Pattern), &Value)| {
                 let kind = if let Pattern::Exact(kind) = pattern {
@@ -301,6 +304,7 @@ pub fn reference() -> String {
         `?` marks an optional argument, `...` one that repeats, and `[]` as a name a subscript.\n\
         `T` stands for each type in the last column, also in names: `T_agg` is `json_agg` and `jsonb_agg`.\n",
     );
+
     for (title, tables) in CATEGORIES {
         _ = write!(
             page,

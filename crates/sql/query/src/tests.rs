@@ -276,6 +276,7 @@ fn whatever_is_kept_counts_against_the_memory_limit() {
             "{sql}: {error}"
         );
     }
+
     check(
         &format!("select {}1{}", "row(".repeat(50), ")".repeat(50)),
         "53200",
@@ -319,6 +320,7 @@ fn deep_statements_run_or_are_refused() {
         check(&nested(depth), "1");
         check(&nested(20_000), "54001");
     }
+
     check(&format!("select false{}", " or 1 = 2".repeat(100_000)), "f");
     check("select repeat('[', 99999)::jsonb", "54000");
     check("select 1e999999999", "22003");
@@ -446,6 +448,7 @@ fn a_struct_ignores_case_after_it_is_changed_or_nested() {
             "{sql}"
         );
     }
+
     check(
         "with recursive r(j) as (select '1'::jsonb union all select jsonb_set('[0]', '{0}', j) from r) table r",
         "54000",
@@ -487,6 +490,7 @@ fn padding_makes_no_other_key() {
     ] {
         check(&format!("{rows} {query}"), expected);
     }
+
     check(
         "select count(distinct c) from (values ('a'), ('a ')) v(c)",
         "2",

@@ -103,6 +103,7 @@ impl Catalogue {
                 "Did you mean {upper}? Hint: try removing double quotes from the source name."
             ));
         }
+
         if let Some(known) = self
             .sources
             .keys()
@@ -112,6 +113,7 @@ impl Catalogue {
                 "Did you mean \"{known}\"? Hint: wrap the source name in double quotes to make it case-sensitive."
             ));
         }
+
         let near = nearest(name, self.sources.keys().map(String::as_str))?;
         Some(format!("Did you mean {near}?"))
     }
@@ -207,6 +209,7 @@ impl Catalogue {
                 new.name
             )));
         }
+
         if let Some(old) = self.sources.get(&new.name) {
             let kind = new.kind.to_string().to_lowercase();
             let old_kind = old.kind.to_string().to_lowercase();
@@ -221,6 +224,7 @@ impl Catalogue {
                 return Err(Error::new(format!("Cannot upgrade data source: {reason}")));
             }
         }
+
         self.sources.insert(new.name.clone(), Arc::new(new));
         Ok(())
     }
@@ -238,12 +242,14 @@ impl Catalogue {
                 .collect();
             ids.join(", ")
         };
+
         let readers = list(&|it| it.reads.iter().any(|read| read == name));
         let writers = list(&|it| it.writes.as_deref() == Some(name));
         let mut users = self
             .queries
             .values()
             .filter(|it| it.reads.iter().any(|read| read == name));
+
         if !readers.is_empty() && writers.is_empty() && users.all(|it| it.writes.is_none()) {
             // The id of such a query is `CSAS_NAME_NUMBER`.
             let sinks = readers
@@ -256,12 +262,14 @@ impl Catalogue {
             ))
             .hint(Some(format!("Or terminate their queries: [{readers}]."))));
         }
+
         if !(readers.is_empty() && writers.is_empty()) {
             return Err(Error::new(format!(
                 "Cannot drop {name}.\nThe following queries read from this source: [{readers}].\nThe following queries \
                  write into this source: [{writers}].\nYou need to terminate them before dropping {name}."
             )));
         }
+
         self.check_no_view_reads(name)?;
         self.sources.remove(name);
         Ok(())
@@ -283,6 +291,7 @@ impl Catalogue {
             }
             new.schema.0.push(column.clone());
         }
+
         self.sources.insert(name.to_owned(), Arc::new(new));
         Ok(())
     }
@@ -299,6 +308,7 @@ impl Source {
                 &format!("K{}", new.kind),
             ));
         }
+
         if (&self.topic, self.formats.to_string(), self.window)
             != (&new.topic, new.formats.to_string(), new.window)
         {
@@ -311,6 +321,7 @@ impl Source {
             };
             reasons.push(self.not_upgradeable("topic", &topic(self), &topic(new)));
         }
+
         let was = &self.schema;
         let is = &new.schema;
         let changed = |old: &mut dyn Iterator<Item = &Column>,
@@ -330,6 +341,7 @@ impl Source {
         } else {
             Some(("The following", others)).filter(|(_, others)| !others.is_empty())
         };
+
         if let Some((start, columns)) = columns {
             let schema = self.not_upgradeable("schema", &was.to_string(), &is.to_string());
             reasons.push(format!(

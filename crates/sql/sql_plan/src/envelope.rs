@@ -320,6 +320,7 @@ fn time(digits: &str, logical_type: &str, target: &SqlType) -> Option<String> {
         }
         _ => return None,
     };
+
     // The leading 1 keeps the zeros of the digits below a millisecond.
     let fraction = (per_ms + number.rem_euclid(per_ms)).to_string();
     Some(format!("\"{text}{}\"", &fraction[1..]))

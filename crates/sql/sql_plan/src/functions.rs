@@ -312,6 +312,7 @@ impl Overload<'_> {
             });
             return widest.ok_or_else(|| "the type of the result cannot be inferred".to_owned());
         }
+
         types
             .resolve(returns)
             .ok_or_else(|| "the type of the result cannot be inferred".to_owned())
@@ -330,6 +331,7 @@ impl Function {
                         .map(|types| (form, types)),
                 );
             }
+
             let best = fitting.iter().map(|(form, _)| form.signature.rank()).max();
             fitting.retain(|(form, _)| Some(form.signature.rank()) == best);
             match fitting.len() {
@@ -516,6 +518,7 @@ impl Functions {
                 "The {kind} function {name} cannot be used here."
             )));
         }
+
         if name.ends_with(FILTERED) {
             return Err(Error::new(format!(
                 "FILTER needs an aggregate function, and {} is none.",

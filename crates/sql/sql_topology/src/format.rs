@@ -89,6 +89,7 @@ impl Codec {
             Some(other) => other.chars().next().unwrap_or(','),
         };
         let bare = columns.len() == 1 && features.contains(&Feature::UnwrapSingles);
+
         // What has no columns is not looked at.
         let format = if columns.is_empty() {
             Format::None
@@ -194,6 +195,7 @@ impl Codec {
                     | SqlType::Bytes
             )
         });
+
         if columns.len() == 1 && as_kafka {
             Self {
                 format: Format::Kafka,
@@ -312,6 +314,7 @@ impl Codec {
             (Some(registered), _) => return registered.read(bytes, &self.columns, self.bare),
             (None, _) => {}
         }
+
         match self.format {
             Format::Kafka => self
                 .columns
@@ -384,6 +387,7 @@ impl Codec {
                 .then(|| registered.write(values, self.bare))
                 .transpose();
         }
+
         match self.format {
             Format::Kafka => match values.first() {
                 Some(value) => to_kafka(value),
@@ -471,6 +475,7 @@ pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
         _ => None,
     };
     let number = || scalar.ok_or_else(wrong);
+
     // ksqlDB drops the upper digits of a number that is too large, and nobody notices.
     let small = || {
         let digits = number()?;
@@ -581,9 +586,11 @@ fn whole(text: &str) -> Option<i64> {
         {
             return None;
         }
+
         if number.abs() < 0.5 {
             return Some(0);
         }
+
         // The double has only bounded the exponent. It lacks the last digits of a large number.
         text.parse::<Decimal>()
             .ok()?

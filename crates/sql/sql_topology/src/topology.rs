@@ -283,6 +283,7 @@ impl<'a> TopologyBuilder<'a> {
                 for (field, name) in relation.key.iter_mut().zip(&it.key_column_names) {
                     field.name.clone_from(name);
                 }
+
                 let columns = select.columns.clone();
                 if let Some(open) = self
                     .take_open(&it.source)
@@ -295,6 +296,7 @@ impl<'a> TopologyBuilder<'a> {
                         ..relation
                     });
                 }
+
                 let evaluator = Evaluator::new(
                     &self.host,
                     it.select_expressions.iter().map(|it| &it.expression),
@@ -311,6 +313,7 @@ impl<'a> TopologyBuilder<'a> {
                     }
                     copy
                 };
+
                 let flow = match relation.flow {
                     Flow::Stream(stream) => Flow::Stream(stream.map_values(move |_, row| run(row))),
                     Flow::Table(table) => Flow::Table(table.map_values(move |_, row| run(row))),
@@ -390,6 +393,7 @@ impl<'a> TopologyBuilder<'a> {
             self.keep_open(step, Some(open));
             return Ok(relation);
         }
+
         let keeps = move |row: &Row| evaluator.run(|scratch| filter.keeps(row, scratch));
         let is_replaced = earlier.is_some();
         let earlier = match earlier {

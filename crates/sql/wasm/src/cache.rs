@@ -56,6 +56,7 @@ pub(crate) fn load(
     if let Some((_, module)) = LOCAL.lock().iter().find(is_wanted) {
         return Ok(Arc::clone(module));
     }
+
     let no_cluster = || {
         Error::Invalid(format!(
             "there is no module `{name}`; give its file to `mainstem sql test --module`"
@@ -65,6 +66,7 @@ pub(crate) fn load(
     if let Some(module) = COMPILED.lock().iter().find(|module| module.hash == *hash) {
         return Ok(Arc::clone(module));
     }
+
     let libraries: Vec<_> = LIBRARIES.lock().iter().filter_map(Weak::upgrade).collect();
     let mut read = Err(no_cluster());
     for library in libraries {

@@ -61,6 +61,7 @@ impl Linker for Pools {
                     .or_default(),
             ),
         };
+
         let counters = Counters::of(&definition.name);
         Box::new(move |values, scratch| {
             // The query is about to fail, and each further call could use up its fuel.
@@ -116,6 +117,7 @@ impl Function {
         for (value, parameter) in values.iter().zip(&self.definition.parameters) {
             arguments.push(value, &parameter.kind)?;
         }
+
         let mut used = self.pool.lock().pop().filter(|_| REUSES_INSTANCES.get());
         loop {
             let is_new = used.is_none();
@@ -130,6 +132,7 @@ impl Function {
                 scratch,
             );
             *fuel += instance.used_fuel();
+
             match result {
                 Ok(_) | Err(Failure::Row(_)) if instance.is_too_large() => {}
                 Ok(_) | Err(Failure::Row(_)) => self.pool.lock().push(instance),
@@ -137,6 +140,7 @@ impl Function {
                 Err(_) if !is_new => continue,
                 Err(_) => {}
             }
+
             return result.map_err(|failure| match failure {
                 Failure::Limit(reason) => self.fatal(&reason),
                 Failure::Row(reason) | Failure::Trap(reason) => {

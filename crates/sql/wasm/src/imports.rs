@@ -106,6 +106,7 @@ pub(crate) fn find(import: &ImportType<'_>) -> Result<(FuncType, Body), String> 
             }
             None => return Err(unknown()),
         };
+
     let result = (module == WASI && name != "proc_exit").then_some(I32);
     check_signature(found, parameters, result.as_slice())
         .map_err(|reason| format!("the import `{module}.{name}` {reason}"))?;
@@ -124,6 +125,7 @@ pub(crate) fn link(store: &mut Store<State>, import: &ImportType<'_>) -> Result<
             Some(memory) => memory.data_and_store_mut(&mut caller),
             None => (&mut [][..], caller.data_mut()),
         };
+
         let mut call = HostCall {
             memory,
             state,
@@ -132,6 +134,7 @@ pub(crate) fn link(store: &mut Store<State>, import: &ImportType<'_>) -> Result<
         };
         call.charge(CALL_FUEL)?;
         results.fill(Val::I32(body(&mut call)?));
+
         let fuel = call.fuel;
         caller.set_fuel(fuel)
     };

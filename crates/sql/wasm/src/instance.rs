@@ -54,6 +54,7 @@ impl Instance {
             }
             Ok::<_, Error>(exports)
         };
+
         let exports = start().map_err(|error| {
             let (Failure::Row(reason) | Failure::Trap(reason) | Failure::Limit(reason)) =
                 failure(&error, store.data());
@@ -79,10 +80,12 @@ impl Instance {
         prepare(&mut self.store, FUEL.get(), scratch)
             .and_then(|()| self.run(export, arguments, number.as_mut_slice()))
             .map_err(|error| failure(&error, self.store.data()))?;
+
         let state = self.store.data_mut();
         if !state.output.is_empty() {
             log(export, &std::mem::take(&mut state.output));
         }
+
         let value = match (state.reply.take(), number) {
             (Some(Reply::Failure(message)), _) => return Err(Failure::Row(message)),
             (Some(Reply::Null), _) => Ok(Value::Null),
@@ -126,6 +129,7 @@ impl Instance {
                 &[Val::I32(arguments.buffer.len() as i32)],
                 &mut start,
             )?;
+
             let start = start[0].i32().unwrap_or_default();
             memory
                 .write(
@@ -136,10 +140,12 @@ impl Instance {
                 .map_err(|_| {
                     Error::new(format!("`{BUFFER}` has returned room outside its memory"))
                 })?;
+
             for (index, offset) in &arguments.pointers {
                 arguments.numbers[*index] = Val::I32(start.wrapping_add(*offset));
             }
         }
+
         let function = self
             .exports
             .get_func(&self.store, export)

@@ -115,11 +115,13 @@ impl Library {
         if versions.is_empty() {
             return Err(Error::NotFound(reference.to_owned()));
         }
+
         if let Some(user) = versions.iter().find_map(user_of) {
             return Err(Error::Invalid(format!(
                 "{user} uses the module `{reference}`; remove that first"
             )));
         }
+
         self.write(
             versions
                 .iter()
@@ -152,6 +154,7 @@ impl Library {
                 *piece = value.unwrap_or_default().to_vec();
             }
         })?;
+
         match pieces.concat() {
             bytes if bytes.is_empty() => Err(Error::NotFound(format!("{name}@{hash}"))),
             bytes if hash_of(&bytes) == hash => blocking(|| Module::compile(&bytes)),
@@ -221,6 +224,7 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
     if admin.describe_topic(TOPIC).await.is_ok() {
         return Ok(());
     }
+
     let configs = [
         ("cleanup.policy", "compact"),
         ("max.message.bytes", "1048588"),
@@ -245,6 +249,7 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect(),
     };
+
     match admin.create_topic(&topic, CreateOptions::default()).await {
         Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error),
         _ => Ok(()),

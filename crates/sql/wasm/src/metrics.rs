@@ -54,6 +54,7 @@ pub fn metrics() -> String {
     if all.is_empty() {
         return String::new();
     }
+
     for (index, (name, help)) in FAMILIES.into_iter().enumerate() {
         let mut family = page.family(name, Kind::Counter, help);
         for (function, counters) in all.iter() {
@@ -63,6 +64,7 @@ pub fn metrics() -> String {
             );
         }
     }
+
     page.gauge(
         "mainstem_wasm_memory_bytes",
         "Memory of all instances.",

@@ -27,12 +27,14 @@ impl Module {
     pub(crate) fn compile(bytes: &[u8]) -> Result<Self, Error> {
         check_header(bytes).map_err(|reason| Error::Invalid(reason.to_owned()))?;
         let mut config = Config::default();
+
         // Lazy compilation would charge its fuel to the first row.
         config.compilation_mode(CompilationMode::Eager);
         config
             .consume_fuel(true)
             .ignore_custom_sections(true)
             .wasm_multi_memory(false);
+
         // An engine never frees code, so each module has its own.
         let compiled = wasmi::Module::new(&Engine::new(&config), bytes).map_err(|error| {
             Error::Invalid(format!(
@@ -71,12 +73,14 @@ impl Module {
                 None => parameters.extend([ValType::I32; 2]),
             }
         }
+
         let result = values::number_type(&definition.returns);
         self.check_function(export, &parameters, result.as_slice())?;
         let has_buffer = parameters.len() > definition.parameters.len();
         if has_buffer {
             self.check_function(BUFFER, &[ValType::I32], &[ValType::I32])?;
         }
+
         if (has_buffer || result.is_none())
             && !matches!(
                 self.compiled.get_export("memory"),

@@ -67,6 +67,7 @@ impl Arguments {
             json::write(&mut text, value, kind, Dates::Numbers)?;
             self.buffer.extend_from_slice(text.as_bytes());
         }
+
         let end =
             i32::try_from(self.buffer.len()).map_err(|_| "the arguments are larger than 2 GiB")?;
         self.pointers.push((self.numbers.len(), start));

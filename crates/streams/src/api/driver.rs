@@ -168,6 +168,7 @@ impl TestDriver {
                     .matching(&self.application_id, std::slice::from_ref(topic))?,
             );
         }
+
         if !self.task.reads(&at) {
             return Ok(false);
         }
@@ -202,6 +203,7 @@ impl TestDriver {
         records.append(&mut commit.records);
         self.count_drops();
         self.task.committed(commit, &BTreeMap::new())?;
+
         for record in records {
             let OutputRecord {
                 topic,
@@ -211,6 +213,7 @@ impl TestDriver {
                 headers,
                 ..
             } = record.clone();
+
             let again = InputRecord {
                 offset: 0,
                 timestamp,
@@ -263,6 +266,7 @@ impl TestDriver {
             id: stores.find(store)?,
             format,
         };
+
         if stores.kind(store.id) == StoreKind::Plain {
             let bytes = stores.get(store.id, &store.format.key(key).map_err(to_error)?)?;
             return bytes
@@ -270,6 +274,7 @@ impl TestDriver {
                 .transpose()
                 .map_err(to_error);
         }
+
         Ok(store
             .get(stores, key)
             .map_err(to_error)?
@@ -336,6 +341,7 @@ impl<K: Datum, V: Datum> TestInput<'_, K, V> {
                 .transpose()?;
             Ok((key, value))
         };
+
         let (key, value) = write().map_err(to_error)?;
         let timestamp = record.timestamp;
         let headers = record.headers;

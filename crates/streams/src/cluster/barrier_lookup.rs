@@ -41,6 +41,7 @@ pub(crate) async fn take_on_request(shared: Arc<Shared>, component: i32) -> Resu
         sources,
     )
     .for_barriers();
+
     loop {
         shared.barriers.wait_for_request(component).await;
         match take(&shared, component, &mut others).await {
@@ -81,12 +82,14 @@ async fn take(
             after,
         });
     };
+
     let mut upstream = inputs_of(&layout, reader.upstream.iter().copied());
     let on_the_way = reader.upstream.iter().filter_map(|part| layout.part(*part));
     for _ in 0..=on_the_way.map(|part| part.repartition_sources.len()).sum() {
         wait_until_committed(shared, component, ends(shared, &upstream).await?).await?;
         upstream.retain(|at| shared.repartitions.contains(&at.topic));
     }
+
     Ok(Barrier {
         began,
         before,
@@ -109,6 +112,7 @@ async fn wait_for_others(
     {
         return Ok(Offsets::new());
     }
+
     let began = Instant::now();
     let mut pause = MIN_PAUSE;
     loop {
@@ -148,6 +152,7 @@ async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets,
         false => shared.main.config.isolation,
     };
     let mut ends = Offsets::new();
+
     for isolation in [
         IsolationLevel::ReadCommitted,
         IsolationLevel::ReadUncommitted,
@@ -176,6 +181,7 @@ async fn wait_until_committed(
     let mut progress_at = Instant::now();
     let mut has_warned = false;
     left.retain(|_, end| *end > 0);
+
     while !left.is_empty() {
         let requested = OffsetsOf {
             group: group.clone(),
@@ -192,6 +198,7 @@ async fn wait_until_committed(
         };
         let layout = shared.layout();
         left.retain(|at, end| lag(at, *end) > 0 && layout.inputs.contains(&at.topic));
+
         let Some(behind) = left.keys().next() else {
             break;
         };
@@ -209,6 +216,7 @@ async fn wait_until_committed(
                 "{group}: sub-topology {reader} waits for the task that reads {behind}, which does not commit"
             );
         }
+
         sleep(pause).await;
         pause = (pause * 3 / 2).min(MAX_PAUSE);
     }

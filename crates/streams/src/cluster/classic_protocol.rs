@@ -104,6 +104,7 @@ impl Protocol for ClassicProtocol {
         {
             ends.extend(state.insert(*task, RUNNING).map(|end| (*task, end)));
         }
+
         let report = Report {
             ends,
             caught_up: self.caught_up.clone(),
@@ -117,6 +118,7 @@ impl Protocol for ClassicProtocol {
             error: 0,
             report: Some(report),
         };
+
         let joins = assign::join(
             self.shared.layout().inputs.clone(),
             self.owned.clone(),
@@ -147,6 +149,7 @@ impl Protocol for ClassicProtocol {
                 .map(|component| self.shared.dataflow.parts(*component))
                 .collect(),
         };
+
         let interval = i64::try_from(tuning.probing_interval.as_millis()).unwrap_or(i64::MAX);
         let leader = Leader {
             tasks: &layout.tasks,
@@ -155,6 +158,7 @@ impl Protocol for ClassicProtocol {
             // The largest value means never.
             probe_at: now_ms().saturating_add(interval).min(i64::MAX - 1),
         };
+
         let (responses, problems) = assign::lead(leader, members);
         for problem in problems {
             tracing::warn!("{}: {problem}", self.shared.config.application_id);

@@ -84,10 +84,12 @@ impl GlobalReader {
             saved: Instant::now(),
             failing_since: None,
         };
+
         let mut resumed = HashMap::new();
         for topic in topics(shared) {
             resumed.extend(resume_or_clear(shared, &topic, &logs, now)?);
         }
+
         reader.add_partitions(&logs, &resumed, now).await?;
         // Later ends are only lower if a log was truncated.
         let lacks = |(at, progress): (&TopicPartition, &Progress)| {
@@ -98,6 +100,7 @@ impl GlobalReader {
             reader.advance(FILL_POLL_TIMEOUT).await?;
             reader.note_positions();
         }
+
         reader.save().await?;
         Ok(reader)
     }
@@ -155,6 +158,7 @@ impl GlobalReader {
                 Err(error) => return Err(self.give_up_position(error)),
             },
         }
+
         if self.saved.elapsed() >= SAVE_INTERVAL || self.dead_letters.len() >= MAX_DEAD_LETTERS {
             self.save().await?;
         }
@@ -195,10 +199,12 @@ impl GlobalReader {
                     .await?,
             );
         }
+
         producer.flush().await?;
         for delivery in deliveries {
             delivery.wait().await?;
         }
+
         self.dead_letters.clear();
         Ok(())
     }
@@ -244,6 +250,7 @@ impl GlobalReader {
                     log.identity(KIND).row(store, at.partition),
                 ]);
             }
+
             starts.push((at.clone(), Start::Offset(checkpoint.offset)));
             added.push((
                 at.clone(),
@@ -255,6 +262,7 @@ impl GlobalReader {
                 },
             ));
         }
+
         if !added.is_empty() {
             self.shared.config.state.write_rows(rows)?;
             self.consumer.assign(&starts, End::Never).await?;
@@ -285,6 +293,7 @@ impl GlobalReader {
             progress.is_saved &=
                 std::mem::replace(&mut progress.checkpoint, checkpoint) == checkpoint;
         }
+
         if has_advanced || is_up_to_date {
             self.failing_since = None;
         }
@@ -297,6 +306,7 @@ impl GlobalReader {
         }
         self.note_positions();
         self.saved = Instant::now();
+
         let mut rows = Vec::new();
         for (at, progress) in self
             .partitions
@@ -309,6 +319,7 @@ impl GlobalReader {
             );
             progress.is_saved = true;
         }
+
         if rows.is_empty() {
             Ok(())
         } else {
@@ -325,6 +336,7 @@ impl GlobalReader {
         else {
             return explain(error);
         };
+
         let row = |name| {
             (
                 MetaRow::Changelog {
@@ -335,6 +347,7 @@ impl GlobalReader {
                 None,
             )
         };
+
         let forgotten = self
             .shared
             .config
@@ -399,6 +412,7 @@ async fn look_up(shared: Arc<Shared>, delay: Duration) -> Result<Logs, client::E
                 .map(|partition| TopicPartition::new(Arc::clone(&name), partition.index)),
         );
     }
+
     Ok((
         logs::describe(&shared, &partitions, shared.global.config.isolation).await?,
         now,
@@ -429,6 +443,7 @@ fn resume_or_clear(
             }
         }
     }
+
     let Some((at, reason)) = rebuild else {
         return Ok(resumed);
     };
@@ -445,6 +460,7 @@ fn resume_or_clear(
             )
         };
         state.write_rows(logs().map(row).collect())?;
+
         let spec = StoreSpec::global(name);
         let mut table = Stores::open(state.clone(), "", -1, &[spec], false)?;
         let store = table.find(name)?;

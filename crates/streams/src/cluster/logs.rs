@@ -34,6 +34,7 @@ pub(crate) async fn describe(
             .await?;
         topics.insert(name, (topic.id.0, deletions_kept_ms(shared, name).await?));
     }
+
     let firsts = offsets(
         shared,
         partitions,
@@ -41,6 +42,7 @@ pub(crate) async fn describe(
         IsolationLevel::ReadUncommitted,
     )
     .await?;
+
     let ends = offsets(shared, partitions, OffsetSpec::Latest, isolation).await?;
     let log = |at: &TopicPartition| {
         let (topic_id, deletions_kept_ms) = *topics.get(&*at.topic)?;
@@ -78,6 +80,7 @@ async fn deletions_kept_ms(shared: &Shared, topic: &str) -> Result<Option<i64>, 
             Vec::new()
         }
     };
+
     let [policy, kept] = names.map(|name| {
         entries
             .iter()
@@ -85,6 +88,7 @@ async fn deletions_kept_ms(shared: &Shared, topic: &str) -> Result<Option<i64>, 
             .value
             .as_deref()
     });
+
     let kept = kept
         .and_then(|kept| kept.parse().ok())
         .unwrap_or(DELETIONS_KEPT_MS);

@@ -93,6 +93,7 @@ impl Membership {
                     .map(|Host { name, port }| Address { host: name, port }),
                 ..StreamsConfig::new(&config.application_id, topology)
             };
+
             let member = StreamsMember::join_with_progress(
                 &shared.main.cluster,
                 membership,
@@ -103,6 +104,7 @@ impl Membership {
                 shared: Arc::clone(shared),
             };
         }
+
         let usual = if tuning.standbys > 0 {
             HEARTBEAT_INTERVAL_WITH_STANDBYS
         } else {
@@ -120,6 +122,7 @@ impl Membership {
                 .map(|id| format!("{id}-{}", thread + 1)),
             ..group::Config::new(&config.application_id)
         };
+
         let member = Member::join(
             &shared.main.cluster,
             membership,
@@ -292,6 +295,7 @@ fn given(tasks: &StreamsTasks) -> TaskAssignment {
         });
         ids.collect_set()
     };
+
     let mut standbys = ids(&tasks.standby);
     standbys.extend(ids(&tasks.warmup));
     let tasks = ids(&tasks.active)
@@ -344,6 +348,7 @@ fn subtopology(
                 .collect_map(),
         }
     };
+
     let names = |topics: &BTreeSet<Arc<str>>| topics.iter().map(ToString::to_string).collect_set();
     group::Subtopology {
         id: part.id.to_string(),

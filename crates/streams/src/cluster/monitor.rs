@@ -48,6 +48,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
         missing_since: None,
         leaderless: None,
     };
+
     loop {
         let is_steady = monitor.unavailable_since.is_none()
             && monitor.missing_since.is_none()
@@ -62,6 +63,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
             // The instances of a pool look at full seconds, so that one wake-up serves many.
             pause -= Duration::from_millis(now_ms().unsigned_abs() % 1000);
         }
+
         let began = Instant::now();
         if timeout(pause, shared.check_topics.notified()).await.is_ok() {
             sleep(MIN_INTERVAL.saturating_sub(began.elapsed())).await;
@@ -118,10 +120,12 @@ impl Monitor<'_> {
                 }
             }
         };
+
         let application = &shared.config.application_id;
         if self.unavailable_since.take().is_some() {
             tracing::info!("{application}: the cluster responds again");
         }
+
         if let Some(at) = found
             .leaderless
             .as_ref()
@@ -129,10 +133,12 @@ impl Monitor<'_> {
         {
             tracing::warn!("{application}: {at} has no leader, so its task cannot go on");
         }
+
         self.leaderless = found.leaderless;
         shared
             .lifecycle
             .report(|reports| reports.is_cluster_unavailable = self.leaderless.is_some());
+
         let missing_since = self.missing_since.take();
         let (topic, how) = match layout.change(&shared.topology, application, &found.topics)? {
             Change::None => return Ok(()),
@@ -148,6 +154,7 @@ impl Monitor<'_> {
                 (topic, "deleted")
             }
         };
+
         // Offsets of the old topic must not be committed for a new one.
         shared.lifecycle.abort();
         Err(gone(&topic, how))
@@ -161,6 +168,7 @@ impl Monitor<'_> {
             config,
             ..
         } = self.shared;
+
         match internal_topics::prepare(admin, topology, config, Some(before)).await {
             Ok(layout) => {
                 let application = &config.application_id;
@@ -193,6 +201,7 @@ impl Monitor<'_> {
         if since.elapsed() <= limit {
             return Ok(());
         }
+
         self.shared.lifecycle.abort();
         Err(client::Error::GaveUp {
             after: since.elapsed(),
@@ -211,6 +220,7 @@ async fn look(shared: &Shared, layout: &Layout) -> Result<Observation, client::E
             .map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic)))
             .collect_map();
     }
+
     let names: Vec<TopicRef> = layout
         .topics
         .keys()
@@ -232,6 +242,7 @@ async fn look(shared: &Shared, layout: &Layout) -> Result<Observation, client::E
         {
             found.leaderless = Some(TopicPartition::new(topic.name.as_str(), partition.index));
         }
+
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         found.topics.insert(
             topic.name.into(),

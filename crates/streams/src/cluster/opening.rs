@@ -51,6 +51,7 @@ pub(crate) async fn open(
     // The offsets come first: what belongs to them is in the changelogs then.
     let committed = committed_while_following(&shared, id, &inputs).await?;
     Box::pin(restoring::restore(&shared, id)).await?;
+
     let mut first_offsets = BTreeMap::new();
     for at in inputs {
         let start = match committed.get(&at) {
@@ -59,6 +60,7 @@ pub(crate) async fn open(
         };
         first_offsets.insert(at, start);
     }
+
     forget_inputs(&shared, id, &first_offsets).await?;
     let has_new_start = first_offsets
         .iter()
@@ -72,6 +74,7 @@ pub(crate) async fn open(
         wall_time: now_ms(),
         ..TaskOptions::new(&config.application_id)
     };
+
     let part = Part::Subtopology(usize::try_from(id.subtopology).unwrap_or(usize::MAX));
     let mut task = Task::open(&shared.current_topology(), part, id.partition, options)?;
     let mut starts = Vec::with_capacity(first_offsets.len());
@@ -86,6 +89,7 @@ pub(crate) async fn open(
         let start = start.or_else(|| log_starts.get(&at).copied());
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }
+
     if shared.watermarks.contains_key(&id.subtopology) && task.has_own_disorder() {
         task.wait_for_watermarks();
     }
@@ -100,6 +104,7 @@ pub(crate) async fn open(
         };
         task.limit_future(at, millis);
     }
+
     let committed = committed
         .into_iter()
         .map(|(at, committed)| (at, committed.offset))
@@ -129,6 +134,7 @@ async fn log_starts(
     if inputs.is_empty() {
         return BTreeMap::new();
     }
+
     let found = offsets(
         shared,
         &inputs,
@@ -153,6 +159,7 @@ async fn first_offset(shared: &Shared, at: &TopicPartition) -> Result<Option<i64
     if shared.reads_from_start(at) {
         return Ok(None);
     }
+
     let list = async |spec| {
         // The last stable offset: an open transaction may still be committed.
         let requested = [(at.clone(), spec)].into();
@@ -162,6 +169,7 @@ async fn first_offset(shared: &Shared, at: &TopicPartition) -> Result<Option<i64
             .await;
         listed.only().map(|listed| listed.offset)
     };
+
     match shared.main.config.on_out_of_range.start(SystemTime::now()) {
         None => Err(client::Error::NoOffset {
             partition: at.to_string(),
@@ -252,10 +260,12 @@ async fn forget_inputs(
         is_rewound |= restore::take_input_position(state, at)?
             .is_some_and(|position| start.unwrap_or(0) < position);
     }
+
     // The changelogs tell whether a task with changelogs was reset.
     if !is_rewound || restore::is_stateful(&shared.topology, id) {
         return Ok(());
     }
+
     let inputs: Vec<TopicPartition> = starts.keys().cloned().collect();
     let firsts = offsets(
         shared,
@@ -264,6 +274,7 @@ async fn forget_inputs(
         IsolationLevel::ReadUncommitted,
     )
     .await?;
+
     if starts
         .iter()
         .all(|(at, start)| *start <= firsts.get(at).copied())

@@ -236,6 +236,7 @@ impl Outputs {
                           `producer.max.request.size` and the topic's `max.message.bytes`, or keep the value smaller";
             return Err(unwritable(record, format!("{refusal}; {advice}").into()));
         }
+
         let is_too_large = matches!(refusal, client::Error::RecordTooLarge { .. });
         let error: BoxError = refusal.into();
         let OutputRecord {
@@ -246,6 +247,7 @@ impl Outputs {
             headers,
             ..
         } = record.clone();
+
         let result = InputRecord {
             offset: -1,
             timestamp,
@@ -253,6 +255,7 @@ impl Outputs {
             value,
             headers,
         };
+
         let failed = FailedRecord {
             kind: ErrorKind::Produce,
             node: &topic,
@@ -260,6 +263,7 @@ impl Outputs {
             record: Some(&result),
             error: &error,
         };
+
         match self.shared.config.errors.decide(&failed) {
             Decision::Fail => return Err(unwritable(record, error)),
             Decision::Skip => {}
@@ -268,6 +272,7 @@ impl Outputs {
                     .await?;
             }
         }
+
         self.drops.add(
             DropReason::Refused,
             now_ms(),
@@ -307,6 +312,7 @@ impl Outputs {
             rejection.is_decided = true;
             return Ok(Err(rejection.refusal.clone()));
         }
+
         let verdict = self.verdict(record).await?;
         let is_suspect = self.suspects > 0;
         self.suspects = self.suspects.saturating_sub(1);
@@ -318,6 +324,7 @@ impl Outputs {
             }
             Verdict::Acceptable | Verdict::Doubtful => self.sent += 1,
         }
+
         match self.channel.send_alone(record).await? {
             Ok(delivery) => {
                 if let Some((limits, _)) = self
@@ -356,12 +363,14 @@ impl Outputs {
                 return Ok(verdict);
             }
         }
+
         // As the producer would, this lets the broker create the topic.
         self.shared
             .producer
             .cluster
             .topic(&record.topic, OnUnknownTopic::Create)
             .await?;
+
         let limits = limits_of(&self.shared, &record.topic)
             .await
             .unwrap_or_default();
@@ -420,6 +429,7 @@ async fn limits_of(shared: &Shared, topic: &str) -> Option<Limits> {
         names,
         ..Default::default()
     };
+
     match timeout(
         DESCRIBE_TIMEOUT,
         shared.admin.describe_configs(&topic, &options),

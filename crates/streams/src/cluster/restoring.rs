@@ -70,6 +70,7 @@ pub(crate) async fn follow(
             stop.await;
             return Ok(());
         };
+
         let error = tokio::select! {
             biased;
             () = &mut stop => None,
@@ -78,6 +79,7 @@ pub(crate) async fn follow(
         let Some(error) = error else {
             return reading.restoration.save();
         };
+
         lag.store(-1, Ordering::Relaxed);
         reading.recover(error)?;
     }
@@ -104,6 +106,7 @@ impl<'a> ChangelogRestore<'a> {
         if changelogs.is_empty() {
             return Ok(None);
         }
+
         let confirmed = Instant::now();
         let now = now_ms();
         let logs = Box::pin(logs::describe(shared, &changelogs, END)).await?;
@@ -112,13 +115,16 @@ impl<'a> ChangelogRestore<'a> {
             let last = last_record_before(shared, &at, log, offset).await?;
             restoration.adopt((&at, offset), log, last.as_ref())?;
         }
+
         // Queries must not read a store while it is cleared.
         shared.changelogs.forget_lag(id);
         restoration.begin(&logs, now)?;
+
         // Nothing expires until the watermarks are known, also if there is nothing to restore.
         changelogs
             .iter()
             .for_each(|at| restoration.set_watermark(at, -1));
+
         let reading = Self {
             shared,
             id,
@@ -136,6 +142,7 @@ impl<'a> ChangelogRestore<'a> {
         if records == 0 {
             return Ok(());
         }
+
         let shared = self.shared;
         let id = self.id;
         let unlimited = self
@@ -146,6 +153,7 @@ impl<'a> ChangelogRestore<'a> {
             .collect();
         self.set_watermarks(look_up_watermarks(shared, unlimited, Duration::ZERO).await?);
         tracing::info!("task {id}: restoring up to {records} records");
+
         let task = id;
         shared.restore_event(RestoreEvent::Started { task, records });
         let mut reported = Instant::now();
@@ -154,6 +162,7 @@ impl<'a> ChangelogRestore<'a> {
             .changelogs
             .subscribe(&shared.restore, self.restoration.positions());
         let mut ends = Box::pin(look_up_ends(shared, &changelogs));
+
         while self.restoration.missing() > 0 {
             tokio::select! {
                 event = subscription.next() => self.apply(event?, &subscription)?,
@@ -162,6 +171,7 @@ impl<'a> ChangelogRestore<'a> {
                     ends = Box::pin(look_up_ends(shared, &changelogs));
                 }
             }
+
             if reported.elapsed() >= PROGRESS_INTERVAL {
                 let remaining = self.restoration.missing();
                 shared.restore_event(RestoreEvent::Progress {
@@ -172,6 +182,7 @@ impl<'a> ChangelogRestore<'a> {
                 reported = Instant::now();
             }
         }
+
         shared.restore_event(RestoreEvent::Finished { task });
         Ok(())
     }
@@ -184,6 +195,7 @@ impl<'a> ChangelogRestore<'a> {
             .changelogs
             .subscribe(&shared.restore, self.restoration.positions());
         let mut ends = Box::pin(look_up_ends(shared, &changelogs));
+
         // A task may begin to wait for watermarks with any commit. So entries expire only when the offsets have been looked at.
         let next_watermarks = |restoration: &Restoration| {
             Box::pin(look_up_watermarks(
@@ -192,6 +204,7 @@ impl<'a> ChangelogRestore<'a> {
                 END_INTERVAL,
             ))
         };
+
         let mut watermarks = next_watermarks(&self.restoration);
         let mut ticks = interval(SAVE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -246,6 +259,7 @@ impl<'a> ChangelogRestore<'a> {
                 }
             }
         }
+
         self.publish_lag();
         Ok(())
     }
@@ -349,6 +363,7 @@ async fn last_record_before(
         .changelogs
         .subscribe(&shared.restore, vec![(at.clone(), start)]);
     let mut last = None;
+
     loop {
         match subscription.next().await? {
             Event::Reached(_, position) if position >= offset => return Ok(last),

@@ -51,12 +51,14 @@ impl Standbys {
             standby.stop.send_replace(true);
             self.shared.local_tasks.standby_ended(task, &standby.lag);
         }
+
         for task in wanted {
             self.following.entry(*task).or_insert_with(|| {
                 tracing::info!(
                     "{}: a standby of task {task} begins",
                     self.shared.config.application_id
                 );
+
                 let (stop, stopped) = watch::channel(false);
                 let lag = Arc::new(AtomicI64::new(UNKNOWN_LAG));
                 self.shared

@@ -58,6 +58,7 @@ impl WatermarkLookup {
                 _ = changes.changed() => {}
                 () = sleep(RECHECK_INTERVAL) => {}
             }
+
             if shared.topology.has_patterns() {
                 let mut inputs =
                     timed_inputs(&shared.current_topology(), &shared.config.application_id);
@@ -98,6 +99,7 @@ impl WatermarkLookup {
                 transport::Chain(&error)
             ),
         };
+
         if self.has_failed && !had_failed {
             tracing::warn!(
                 "{}: windows are held by {cause}",

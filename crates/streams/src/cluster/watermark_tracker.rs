@@ -104,6 +104,7 @@ impl WatermarkTracker {
                 .iter()
                 .any(|flow| flow.input.is_none())
         };
+
         let _ = timeout(ANNOUNCED_TIMEOUT, async {
             while is_announced() && changes.changed().await.is_ok() {}
         })
@@ -112,6 +113,7 @@ impl WatermarkTracker {
         if upstream.derived.is_empty() {
             return false;
         }
+
         let partitions = partitions_of(&self.admin, &upstream.topics())
             .await
             .unwrap_or_default();
@@ -127,10 +129,12 @@ impl WatermarkTracker {
         if upstream != self.planner.upstream {
             self.planner = WatermarkPlanner::new(upstream.clone(), self.timeouts);
         }
+
         let mut sample = sample(self.admin.clone(), upstream).await?;
         if is_retimed {
             sample.retimed_flows = sample.flows.len();
         }
+
         if !self.awaits_pending {
             sample
                 .flows
@@ -180,12 +184,14 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
                 );
             }
         }
+
         let partitions = partitions_of(&admin, &upstream.topics()).await?;
         let requested = partitions
             .into_iter()
             .map(|at| (at, OffsetSpec::Latest))
             .collect_map();
         let mut ends = BTreeMap::new();
+
         // Committed records may lie behind another writer's open transaction.
         for (at, listed) in admin
             .list_offsets(&requested, IsolationLevel::ReadUncommitted)
@@ -193,6 +199,7 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
         {
             ends.insert(at, listed?.offset.unwrap_or(0));
         }
+
         let mut flows = Vec::new();
         let mut retimed_flows = 0;
         for (index, flow) in upstream.flows.iter().enumerate() {
@@ -205,6 +212,7 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
                 }]);
                 continue;
             };
+
             let input = |(at, end): (&TopicPartition, &i64)| {
                 let found = groups[&flow.group].get(at);
                 let metadata = OffsetMetadata::decode(found.map_or("", |found| &found.metadata));
@@ -215,6 +223,7 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
                 {
                     retimed_flows = retimed_flows.max(index);
                 }
+
                 let committed = found.map_or(0, |found| found.offset);
                 WriterInput {
                     committed,
@@ -230,6 +239,7 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
                     .collect(),
             );
         }
+
         ends.retain(|at, _| upstream.inputs.contains(&at.topic));
         Ok(Sample {
             began,

@@ -85,6 +85,7 @@ impl ChangelogReader {
             tokio::spawn(boxed(serve(client.cluster.clone(), config, received)));
             requests
         });
+
         let (events, received) = mpsc::channel(QUEUE_LENGTH);
         // If the consumer is gone, the subscription says so.
         let _ = requests.send(Request { starts, events });
@@ -127,6 +128,7 @@ async fn serve(
             reported: Instant::now(),
         };
         reader.add(request).await;
+
         while !reader.subscribers.is_empty() {
             tokio::select! {
                 biased;
@@ -165,6 +167,7 @@ impl Reader {
             let _ = events.send(Err(error)).await;
             return;
         }
+
         let subscriber = |(at, position)| {
             (
                 at,
@@ -195,6 +198,7 @@ impl Reader {
             Ok(None) => {}
             Err(error) => self.fail(error).await,
         }
+
         if self.reported.elapsed() >= REPORT_INTERVAL {
             self.report().await;
             self.reported = Instant::now();
@@ -210,6 +214,7 @@ impl Reader {
             _ => None,
         };
         let is_affected = |at: &&TopicPartition| named.is_none_or(|named| *named == at.to_string());
+
         for at in self
             .subscribers
             .keys()
@@ -239,6 +244,7 @@ impl Reader {
                 ended.push(at.clone());
             }
         }
+
         for at in ended {
             self.remove(&at);
         }

@@ -146,6 +146,7 @@ mod tests {
             (|reports| reports.is_stopping = true, Health::Stopping),
             (|reports| reports.outcome = Some(Ok(())), Health::Stopped),
         ];
+
         for (change, expected) in changes {
             change(&mut reports);
             assert_eq!(reports.health(), expected);

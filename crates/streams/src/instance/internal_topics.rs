@@ -51,6 +51,7 @@ pub(crate) async fn prepare(
             planned => break planned?,
         }
     };
+
     let missing: Vec<NewTopic> = layout
         .own
         .iter()
@@ -64,6 +65,7 @@ pub(crate) async fn prepare(
             ..NewTopic::default()
         })
         .collect();
+
     if missing.is_empty() {
         return Ok(layout);
     }
@@ -75,6 +77,7 @@ pub(crate) async fn prepare(
             Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {}
             created => drop(created?),
         }
+
         let spread = async {
             loop {
                 match admin
@@ -87,6 +90,7 @@ pub(crate) async fn prepare(
                 }
             }
         };
+
         let Ok(topic) = timeout(METADATA_TIMEOUT, spread).await else {
             return Err(client::Error::UnknownTopic(name).into());
         };
@@ -110,6 +114,7 @@ async fn existing(
             .map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic)))
             .collect_map());
     }
+
     let mut names = BTreeSet::new();
     for part in topology.subtopologies(application_id) {
         let changelogs = part.changelogs.iter().map(|changelog| &changelog.topic);
@@ -119,6 +124,7 @@ async fn existing(
             .chain(changelogs);
         names.extend(all.map(|name| TopicRef::Name(name.to_string())));
     }
+
     let mut topics = TopicsByName::new();
     for (_, described) in admin
         .describe_topics(&Vec::from_iter(names), DescribeTopicsOptions::default())

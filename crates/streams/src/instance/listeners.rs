@@ -65,6 +65,7 @@ impl Listeners {
                 }
             }
         };
+
         let started = std::thread::Builder::new()
             .name("streams-listeners".to_owned())
             .spawn(deliver);

@@ -160,16 +160,19 @@ impl Metrics {
                 self.restarts.get(),
             ),
         ];
+
         for (name, help, count) in counters {
             page.family(&name, Kind::Counter, help)
                 .sample(&[("application_id", application)], count);
         }
+
         let name = own("dropped_records_total");
         let mut family = page.family(
             &name,
             Kind::Counter,
             "Records that were dropped, by reason.",
         );
+
         for reason in DropReason::ALL.iter().map(|reason| reason.name()) {
             let count = dropped.get(reason).copied().unwrap_or(0);
             family.sample(
@@ -222,10 +225,12 @@ impl Metrics {
                 bytes.into(),
             )
         }));
+
         for (name, help, value) in gauges {
             page.family(&name, Kind::Gauge, help)
                 .sample(&[application], value);
         }
+
         page.family(
             &java("", "state"),
             Kind::Gauge,
@@ -289,18 +294,21 @@ impl Metrics {
                 standbys,
             ),
         ];
+
         for (name, help, samples) in families {
             let mut family = page.family(&name, Kind::Gauge, help);
             for (task, value) in samples {
                 family.sample(&[application, ("task_id", &task.to_string())], value);
             }
         }
+
         let name = own("watermark_held");
         let mut family = page.family(
             &name,
             Kind::Gauge,
             "What the watermark of a task waits for.",
         );
+
         for (task, gauges) in &tasks {
             if let Some(cause) = &gauges.held_by {
                 family.sample(
@@ -313,12 +321,14 @@ impl Metrics {
                 );
             }
         }
+
         let name = own("input_lag_records");
         let mut family = page.family(
             &name,
             Kind::Gauge,
             "Records that are not processed yet, as of the last fetch.",
         );
+
         for (at, lag) in tasks.values().flat_map(|task| &task.lags) {
             family.sample(
                 &[
@@ -350,6 +360,7 @@ mod tests {
         metrics.processed.add(3);
         metrics.committed(Duration::from_millis(5));
         metrics.count_drops(vec![(DropReason::NullKey, 2), (DropReason::Late, 1)]);
+
         let standbys = vec![(
             TaskId {
                 subtopology: 0,
@@ -357,6 +368,7 @@ mod tests {
             },
             Some(9),
         )];
+
         let health = Health::Paused;
         let page = metrics.encode(&Overview {
             application: "app",
@@ -366,6 +378,7 @@ mod tests {
             standbys,
             state_bytes: None,
         });
+
         for line in [
             r#"kafka_streams_stream_thread_metrics_process_total{application_id="app"} 3"#,
             r#"kafka_streams_stream_thread_metrics_commit_latency_avg{application_id="app"} 5"#,

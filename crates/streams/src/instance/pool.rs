@@ -185,6 +185,7 @@ mod tests {
                 done.send(()).unwrap();
             }));
         }
+
         drop(done);
         assert_eq!(results.iter().count(), LOOPS - 1);
     }

@@ -474,6 +474,7 @@ impl Settings {
             {
                 continue;
             }
+
             // Some settings of librdkafka begin with `topic.` as well.
             match key
                 .strip_prefix("topic.")
@@ -486,6 +487,7 @@ impl Settings {
                 None => next.client_settings.insert(key.clone(), value.clone()),
             };
         }
+
         let (_, mut combined) = next.check().map_err(|refusal| Refusals(vec![refusal]))?;
         combined.retain(|notice| given.keys().any(|key| key.ends_with(&notice.key)));
         notices.extend(combined);
@@ -503,10 +505,12 @@ impl Settings {
                 "it names the group and the internal topics; set it",
             ));
         }
+
         if config.buffered_records == 0 {
             let reason = "no record could be processed; set it to at least 1";
             return Err(Refusal::new("buffered.records.per.partition", "0", reason));
         }
+
         let mut notices = Vec::new();
         if config.threads == 0 {
             notices.push(Notice::new(
@@ -514,6 +518,7 @@ impl Settings {
                 "it is 0, but an instance has at least one thread",
             ));
         }
+
         match config.protocol {
             GroupProtocol::Classic => {
                 if let Some(interval) = tuning
@@ -534,15 +539,18 @@ impl Settings {
                         "static membership needs `group.protocol=classic`; remove one of them";
                     return Err(Refusal::new("group.instance.id", id, reason));
                 }
+
                 let reason = "with `group.protocol=streams`, the brokers decide";
                 if config.session_timeout != Config::SESSION_TIMEOUT {
                     notices.push(Notice::new("session.timeout.ms", reason));
                 }
+
                 notices.extend(
                     tuning
                         .heartbeat_interval
                         .map(|_| Notice::new("heartbeat.interval.ms", reason)),
                 );
+
                 let default = Tuning::default();
                 let of_assignor = [
                     ("num.standby.replicas", tuning.standbys != default.standbys),
@@ -559,6 +567,7 @@ impl Settings {
                         tuning.probing_interval != default.probing_interval,
                     ),
                 ];
+
                 let reason = format!(
                     "{reason}; change the settings of the group, such as `streams.num.standby.replicas`"
                 );
@@ -568,6 +577,7 @@ impl Settings {
                 notices.extend(changed.map(|(key, _)| Notice::new(key, reason.as_str())));
             }
         }
+
         let clients = Clients::resolve(config, &self.client_settings, &mut notices)?;
         Ok((clients, notices))
     }
@@ -584,6 +594,7 @@ impl Settings {
                 });
             }
         };
+
         for notice in notices {
             tracing::warn!("{application}: {notice}");
         }

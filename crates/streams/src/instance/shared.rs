@@ -88,6 +88,7 @@ impl Shared {
                 global,
             },
         ) = settings.open()?;
+
         if topology.has_patterns() && config.protocol == GroupProtocol::Streams {
             let reason = "topic patterns need `group.protocol=classic`; set it, or name the topics"
                 .to_owned();
@@ -96,6 +97,7 @@ impl Shared {
                 reason,
             });
         }
+
         let mut connector = Connector::new(cluster);
         let admin = Admin::new(&connector.connect(admin.cluster).await?);
         let layout = internal_topics::prepare(&admin, &topology, &config, None).await?;
@@ -108,6 +110,7 @@ impl Shared {
             None => Dataflow::default(),
         };
         tuning.writers.add(&config.application_id, &layout.topology);
+
         let timed = timed_inputs(&layout.topology, &config.application_id)
             .into_iter()
             .filter(|_| tuning.has_watermarks());

@@ -134,6 +134,7 @@ impl Drops {
             count.unlogged += 1;
             return;
         }
+
         if count.logged == 0 {
             count.since = wall_time;
         }
@@ -199,6 +200,7 @@ mod tests {
         for time in 0..100 {
             drops.add(DropReason::Late, time, format_args!("a test"));
         }
+
         drops.add(DropReason::NullKey, 100, format_args!("a test"));
         assert_eq!(late(&drops), (5, 95));
         assert_eq!(

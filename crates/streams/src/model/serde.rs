@@ -330,6 +330,7 @@ impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
             return Err("a change is empty".into());
         };
         let rest = bytes.slice(..rest.len());
+
         // Kinds 3 to 5 are those of versioned tables, with one more byte that tells whether the change is the latest.
         let (kind, rest, is_latest) = match kind {
             0..=2 => (*kind, rest, true),
@@ -341,6 +342,7 @@ impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
             }
             _ => return Err(format!("a change has the unknown kind {kind}").into()),
         };
+
         let read = |bytes: Bytes| self.0.deserialize(topic, &bytes).map(Some);
         let (new, old) = match kind {
             0 => (None, read(rest)?),

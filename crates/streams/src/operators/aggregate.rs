@@ -230,6 +230,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
+
         let suffix = ChangedAggregates::<A>::NO_WINDOW;
         let format = &self.store.store.format;
         let mut changed = match &mut self.changed {
@@ -242,6 +243,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             )),
             None => None,
         };
+
         let add = |aggregate: &mut A| self.fold.add_to(&key, &value, aggregate);
         if let Some((index, changed)) = &mut changed
             && changed.update(context.engine, (*index, suffix), record.timestamp, add)?
@@ -256,6 +258,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             }
             return Ok(());
         }
+
         let found = self.store.get(context.engine, &key)?;
         // Java sends the start as the old value of a new key. An aggregate behind it would subtract a row that never was.
         let sends_old = self.store.old_values && (found.is_some() || !self.store.feeds_regroup);
@@ -265,6 +268,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         };
         let sent = old.as_ref().filter(|_| sends_old).cloned();
         let mut new = call(|| self.fold.add(&key, value, old))?;
+
         if let Some(spiller) = &mut self.spiller {
             spiller.spill(
                 context.engine,
@@ -273,6 +277,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
                 Some(&mut new),
             )?;
         }
+
         if let Some((index, changed)) = changed {
             changed.put(
                 context.engine,
@@ -285,6 +290,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             );
             return Ok(());
         }
+
         let value = Change::latest(Some(new), sent);
         self.store.put(
             context,
@@ -347,6 +353,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
+
         let before = self.store.get(context.engine, &key)?;
         let mut timestamp = record.timestamp;
         let old = before.as_ref().map(|before| before.value.clone());
@@ -355,10 +362,12 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
             aggregate = Some(call(|| (self.subtract)(&key, removed, from.clone()))?);
             timestamp = timestamp.max(before.timestamp);
         }
+
         if let Some(added) = change.new {
             aggregate = Some(call(|| self.fold.add(&key, added, aggregate))?);
             timestamp = before.map_or(timestamp, |before| timestamp.max(before.timestamp));
         }
+
         if let Some(spiller) = &mut self.spiller {
             spiller.spill(
                 context.engine,
@@ -367,6 +376,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
                 aggregate.as_mut(),
             )?;
         }
+
         let value = Change {
             new: aggregate,
             old,

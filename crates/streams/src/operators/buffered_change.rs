@@ -123,11 +123,13 @@ impl BufferedChange {
             put(&mut bytes, name.as_bytes());
             put_nullable(&mut bytes, value.as_ref());
         }
+
         put_nullable(&mut bytes, self.prior.as_ref());
         match &self.old {
             Some(old) if self.prior.as_ref() == Some(old) => bytes.put_i32(SAME),
             old => put_nullable(&mut bytes, old.as_ref()),
         }
+
         put_nullable(&mut bytes, self.new.as_ref());
         bytes.put_i64(self.time);
         bytes.freeze()
@@ -150,6 +152,7 @@ impl BufferedChange {
                 take(&mut bytes)?,
             ));
         }
+
         let prior = take(&mut bytes)?;
         let old = if bytes.starts_with(&SAME.to_be_bytes()) {
             bytes.advance(4);

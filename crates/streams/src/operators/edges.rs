@@ -84,6 +84,7 @@ impl<K: Datum, V: Datum> Source<K, V> {
         if let Some(Ok(decoded)) = decoded.map(|decoded| decoded.downcast::<StreamRecord<K, V>>()) {
             return Ok(decoded.at(input.timestamp));
         }
+
         let joined;
         let record = if input.headers.is_empty() {
             input
@@ -93,6 +94,7 @@ impl<K: Datum, V: Datum> Source<K, V> {
                 .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
             &joined
         };
+
         let topic = engine
             .current
             .partition
@@ -277,6 +279,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
                 })?)
             }
         };
+
         let timestamp = record.timestamp;
         let headers = record.headers;
         let partition = Partitioning::ByKey;
@@ -288,6 +291,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             value,
             headers,
         };
+
         if self.may_move_ids {
             move_schema_ids(
                 &mut output,
@@ -295,6 +299,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
                 &|value| self.values.split_schema_id(value),
             )?;
         }
+
         output.partition =
             chosen.map_or_else(|| by_key(&self.keys, output.key.as_ref()), Partitioning::To);
         context.engine.outputs.push(output);
@@ -317,6 +322,7 @@ fn move_schema_ids<'a>(
         headers,
         ..
     } = record;
+
     for (name, part, split) in [
         ("__key_schema_id", key, of_key),
         ("__value_schema_id", value, of_value),

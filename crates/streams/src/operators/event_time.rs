@@ -195,6 +195,7 @@ impl<K: Datum, V: Datum, R: Datum> Adapter<K, V, R> {
         let Some(clock) = self.clock else {
             return Ok(());
         };
+
         // The record that was read last is not to blame for a result that has waited.
         context.engine.current.carry(None, 0);
         let mut context = OperatorContext {
@@ -227,6 +228,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
             store: self.store,
             clock: self.clock,
         };
+
         let Record {
             value: Some(value),
             timestamp,
@@ -236,6 +238,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
         else {
             return Ok(());
         };
+
         let record = Record {
             key: (),
             value,
@@ -243,6 +246,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
             headers,
         };
         let waits = context.waits_for_writers();
+
         if let Some(clock) = self.clock {
             // Once the writers are idle, the last millisecond is complete, too.
             context
@@ -251,6 +255,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
                 .clocks
                 .observe(clock, record.timestamp + i64::from(waits));
         }
+
         guarded(|| self.operator.process(&mut context, record))?;
         if waits {
             Ok(())
@@ -272,6 +277,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
         {
             return Ok(());
         }
+
         context.engine.current.carry(None, 0);
         guarded(|| {
             self.operator.flush(&mut OperatorContext {

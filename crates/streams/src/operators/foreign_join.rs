@@ -172,6 +172,7 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
             context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
+
         let old = self.0.foreign(&key, change.old.as_ref())?;
         let new = self.0.foreign(&key, change.new.as_ref())?;
         let hash = self.0.hash(change.new.as_ref())?;
@@ -190,6 +191,7 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
                 headers: headers.clone(),
             })
         };
+
         let moved = old.is_some() && !self.0.is_same(old.as_ref(), new.as_ref())?;
         if self.0.left {
             if change.old.is_none() && change.new.is_none() {
@@ -200,6 +202,7 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
             }
             return send(new, Instruction::AnswerAlways);
         }
+
         match (old, new) {
             (Some(old), Some(new)) if moved => {
                 send(Some(old), Instruction::Delete)?;
@@ -280,6 +283,7 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
             context.engine.drop_record(DropReason::NullValue);
             return Ok(());
         };
+
         let Some(foreign) = &record.key else {
             if subscription.instruction != Instruction::AnswerAlways {
                 context.engine.drop_record(DropReason::NullKey);
@@ -287,6 +291,7 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
             }
             return context.forward(record);
         };
+
         let foreign = encode(&self.foreign_keys, &self.store.format.name, foreign)?;
         let key = combined(
             &foreign,
@@ -350,6 +355,7 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
             record.timestamp.max(found.timestamp)
         });
         let mut headers = record.headers;
+
         if headers.last(IF_MISSING).is_some() {
             if found.is_some() {
                 return Ok(());
@@ -360,6 +366,7 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
                 .cloned()
                 .collect();
         }
+
         let value = match instruction {
             Instruction::Delete => return Ok(()),
             Instruction::AnswerValue if found.is_none() => return Ok(()),
@@ -414,6 +421,7 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
             context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
+
         let prefix = combined(
             &encode(&self.foreign_keys, &self.store.format.name, &record.key)?,
             &[],
@@ -430,6 +438,7 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
             }
             subscriptions.push(self.store.format.read_stamped(&value)?.value);
         }
+
         for Subscription {
             hash,
             key,
@@ -502,6 +511,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
             .map(|current| current.value);
         let hash = self.subscriber.hash(current.as_ref())?;
         let is_left = self.subscriber.left;
+
         if hash == response.hash {
             let joined = current.filter(|_| is_left || response.value.is_some());
             let value =
@@ -513,6 +523,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
                 headers,
             });
         }
+
         if !is_left && response.value.is_none() {
             let Some(foreign) = self.subscriber.foreign(&key, current.as_ref())? else {
                 return context.forward(Record {
@@ -522,6 +533,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
                     headers,
                 });
             };
+
             let instruction = Instruction::AnswerAlways;
             let partition = context.engine.stores.partition();
             let subscription = Subscription {
@@ -537,6 +549,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
                 headers,
             )?);
         }
+
         context.engine.drop_record(DropReason::Outdated);
         Ok(())
     }
@@ -588,12 +601,14 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Operator for Resolve<K, V
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
+
         let record = Record {
             key,
             value,
             timestamp,
             headers,
         };
+
         if self
             .waiting
             .must_wait(context.engine, &*self.getter, &record.key)?

@@ -78,11 +78,13 @@ impl Multisets<'_> {
             }
             size += new.signum() - old.signum();
         }
+
         let end = self.window_end.unwrap_or(i64::MAX);
         if header != Some((size, end)) {
             self.store
                 .put(&header_key(&set), (size > 0).then_some(&[size, end][..]))?;
         }
+
         if header.is_none() && self.window_end.is_some() {
             self.store.put(&expiry_key(end, &set), Some(&[]))?;
             self.expiry.earliest_end = self.expiry.earliest_end.min(end);
@@ -212,6 +214,7 @@ impl Expiry {
         if self.earliest_end >= time {
             return Ok(());
         }
+
         self.entry = entry;
         match store.header(&set)? {
             // Its session has grown.
@@ -263,6 +266,7 @@ impl<A> Spiller<A> {
             window_end,
             expiry: &mut self.expiry,
         };
+
         if let Some(aggregate) = aggregate {
             call(|| (self.spill)(&mut sets, aggregate))??;
         }

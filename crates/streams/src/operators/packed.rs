@@ -63,6 +63,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
         else {
             return Ok(());
         };
+
         let Self {
             topic,
             serde,
@@ -73,6 +74,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
         route.clear();
         bytes.clear();
         call(|| serde.write((key.as_ref(), &value), route, bytes))?;
+
         let row = Record {
             key: &route[..],
             value: &bytes[..],
@@ -117,6 +119,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
         let mut rows = &pack[..];
         let mut parts = 0;
         let headers = without_partition_time(&record.headers);
+
         while !rows.is_empty() {
             let (timestamp, bytes) = Pack::take_row(&mut rows).ok_or_else(damaged)?;
             let (key, value) = call(|| self.0.read(bytes))
@@ -132,6 +135,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
                 );
                 parts += 1;
             }
+
             context.forward(Record {
                 key,
                 value: Some(value),
@@ -139,6 +143,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
                 headers: headers.clone(),
             })?;
         }
+
         if parts > 0 {
             context.forward_pending()?;
             context.engine.current.end_parts(parts);

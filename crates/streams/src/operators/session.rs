@@ -113,6 +113,7 @@ pub(crate) fn sessions<K: Datum, V: Datum, A: Datum>(
         if !windows.may_reopen {
             init.stores.read_oldest(store.id);
         }
+
         Ok(SessionAggregate {
             windows,
             fold: Arc::clone(&fold),
@@ -165,11 +166,13 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         let Some(last) = closing.due(context.engine, close) else {
             return Ok(());
         };
+
         let to = close - 1;
         let from = last.unwrap_or(0).max(0);
         if to < from {
             return Ok(());
         }
+
         // Sessions before these have been sent, perhaps by an earlier task.
         let closed = store.take_until(&mut context.engine.stores, to)?;
         for (key, found) in closed.into_iter().filter(|(key, _)| key.window.end >= from) {
@@ -183,6 +186,7 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
             };
             context.forward_stored(record, |record| stored(&store.format, record))?;
         }
+
         closing.sent(context.engine, close);
         Ok(())
     }
@@ -213,6 +217,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
+
         let store = &self.store;
         let SessionWindows {
             gap,
@@ -228,6 +233,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             .changed
             .as_mut()
             .map(|changed| (changed.index(context.engine, &keyed.bytes), changed));
+
         if self.extends_in_place
             && let (Some((index, changed)), Some(value)) = (&mut changed, &value)
             && changed.extend_session(context.engine, *index, (gap, first_open), |old| {
@@ -237,6 +243,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             self.key_buffer = key_buffer;
             return Ok(());
         }
+
         let mut found = Vec::new();
         if changed
             .as_ref()
@@ -256,6 +263,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                 (None, None) => {}
             }
         }
+
         if let Some((index, changed)) = &changed {
             // Sessions do not overlap, so their starts are in order, too.
             let near = changed
@@ -272,6 +280,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             }));
             found.sort_by_key(|(session, _)| (session.end, session.start));
         }
+
         if !may_reopen && timestamp - gap < first_open {
             found.retain(|(session, _)| session.end >= first_open);
         }
@@ -281,6 +290,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         };
         let mut window = own;
         let mut aggregate = call(|| self.fold.start())?;
+
         for (session, value) in &found {
             aggregate = Some(call(|| (self.merge)(&key, aggregate, value.clone()))?);
             window = Window {
@@ -288,6 +298,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                 end: window.end.max(session.end),
             };
         }
+
         if window.end < first_open {
             context.engine.drop_late(watermark)?;
         } else if let Some((index, changed)) = changed {
@@ -300,6 +311,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                     new.as_mut(),
                 )?;
             }
+
             for (session, _) in found {
                 if !changed.remove(
                     context.engine,
@@ -309,6 +321,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                     store.put(context.engine, &keyed, session, None)?;
                 }
             }
+
             if let Some(value) = new {
                 let suffix = Suffix::session(window.start, window.end);
                 changed.put(
@@ -341,6 +354,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                     )?;
                 }
             }
+
             let mut new = self.fold.add_nullable(&key, value, aggregate)?;
             if let Some(spiller) = &mut self.spiller {
                 spiller.spill(
@@ -350,9 +364,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                     new.as_mut(),
                 )?;
             }
+
             store.put(context.engine, &keyed, window, new.as_ref())?;
             self.update(context, Windowed { key, window }, old, new)?;
         }
+
         self.key_buffer = key_buffer;
         self.send_closed(context, close, &headers)
     }

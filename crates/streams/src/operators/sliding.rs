@@ -92,6 +92,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
             context.engine.drop_record(DropReason::Late);
             return Ok(());
         }
+
         let timestamp = old
             .as_ref()
             .map_or(record.timestamp, |old| record.timestamp.max(old.timestamp));
@@ -153,6 +154,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
             self.output
                 .store
                 .of(&mut context.engine.stores, record.key.key, from, time + 1)?;
+
         for (start, window) in found.into_iter().rev() {
             around.starts.push(start);
             let end = start + difference;
@@ -176,12 +178,14 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
                 break;
             }
         }
+
         if let Some(start) = around.previous.map(|previous| previous + 1)
             && !around.starts.contains(&start)
             && start + difference >= time
         {
             self.update(context, record, start, self.empty(time)?)?;
         }
+
         if !around.left_exists {
             let reaches_back = around
                 .previous
@@ -224,6 +228,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
                 around.right_exists = true;
             }
         }
+
         if around.right.is_none() {
             around.right = first.clone().filter(|first| first.timestamp > time);
         }
@@ -235,6 +240,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         if let Some(start) = missing {
             self.update(context, record, start, self.empty(time)?)?;
         }
+
         let old = match first {
             Some(first) => Some(first),
             None => self.empty(time)?,
@@ -281,6 +287,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
+
         let difference = self.windows.difference;
         let watermark = context
             .engine
@@ -289,6 +296,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
         if timestamp + difference < watermark - self.windows.grace {
             return context.engine.drop_late(watermark);
         }
+
         let arriving = NewRecord {
             key: self.output.store.format.keyed(&key)?,
             value: &value,
@@ -297,6 +305,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
             close,
             is_late: Cell::new(false),
         };
+
         if timestamp < difference {
             return self.process_early(context, &arriving);
         }

@@ -52,6 +52,7 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
         let Some(key) = &record.key else {
             return context.forward(record);
         };
+
         // With its bytes made first, the record need not be cloned.
         let key = store.format.key(key)?;
         let timestamp = record.timestamp;
@@ -61,6 +62,7 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
             .map(|value| store.format.stamped(ValueAndTimestamp { value, timestamp }));
         let value = value.transpose()?;
         context.forward(record)?;
+
         if context
             .engine
             .clocks
@@ -68,6 +70,7 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
         {
             return Ok(());
         }
+
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
         store.add(context.engine, &key, timestamp, self.sequence, value)?;
         context
@@ -144,6 +147,7 @@ pub(crate) fn side<K: Datum, A: Datum, B: Datum, R: Datum>(
         let this = init.store(&plan.this.name)?;
         let other = Windows::open(init, &plan.other, 0)?;
         init.clocks.register_join_store(clock, this, other.id);
+
         let latest = init.stores.latest_time(this);
         Ok(Side {
             plan: Arc::clone(&plan),
@@ -186,6 +190,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
                 -1
             };
         }
+
         let mut time = clock.stream_time;
         if self.unmatched.is_none() || !self.plan.outer {
             time = time.min(
@@ -194,6 +199,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
                     .max(stores.watermark(self.other.id)),
             );
         }
+
         if clock.has_ordered_sides {
             time.max(self.latest)
         } else {
@@ -218,6 +224,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
             } else {
                 self.join(Some(&key), None, Some(&self.plan.other.read_value(&value)?))
             };
+
             match joined {
                 Ok(joined) => {
                     let key = Some(key);
@@ -280,9 +287,11 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
         if time == stream_time {
             self.send_unjoined(context, UnmatchedRecords::expired, &record.headers)?;
         }
+
         let (from, to) = self.partner_times(time);
         let partners = self.other.of(&mut context.engine.stores, key, from, to)?;
         let alone = partners.is_empty();
+
         // Only the records of an outer side wait.
         let waiting = self
             .unmatched
@@ -291,6 +300,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
         let waiting_as = waiting
             .map(|waiting| encode(&self.plan.this.keys, &waiting.name, key))
             .transpose()?;
+
         for (at, partner) in partners {
             if let (Some(waiting), Some(key)) = (waiting, &waiting_as) {
                 waiting.remove(context.engine, &waiting_key(at, !self.plan.is_left, key))?;
@@ -305,6 +315,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
                 headers,
             })?;
         }
+
         let late_time = self.late_time(context.engine, alone);
         if to + self.plan.windows.grace < late_time {
             context.engine.drop_late(late_time)?;
@@ -312,6 +323,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
         if !alone || !self.plan.outer {
             return Ok(());
         }
+
         let grace = if self.plan.windows.is_eager_in_grace {
             0
         } else {
@@ -327,6 +339,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
             let joined = self.join(Some(key), Some(value), None)?;
             return context.forward(record.with_value(Some(joined)));
         };
+
         let key = encode(&self.plan.this.keys, &waiting.name, key)?;
         waiting.add(
             context.engine,

@@ -145,6 +145,7 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
                 (self.table.time_of)(&record.key, record.timestamp),
             ),
         };
+
         let held = BufferedChange::new(
             engine,
             record.timestamp,
@@ -164,12 +165,14 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
         let Some(bytes) = context.engine.stores.get(self.store, &key)? else {
             return Ok(());
         };
+
         let held = BufferedChange::read(&bytes)?;
         let format = &self.table.format;
         if held.new.is_some() || self.table.limits.deletions {
             let read =
                 |value: Option<Bytes>| value.map(|value| format.read_value(&value)).transpose();
             let origin = held.origin(key.clone());
+
             // Java sends the value before the last change, which an aggregate behind it has never added.
             let old = if self.feeds_regroup {
                 held.prior
@@ -213,12 +216,14 @@ impl<K: Datum, V: Datum> Operator for Suppress<K, V> {
         while self.waiting.first().is_some_and(|(time, _)| *time <= due) {
             self.send_first(context)?;
         }
+
         while limits
             .records
             .is_some_and(|records| self.waiting.len() > records)
         {
             self.send_first(context)?;
         }
+
         context.engine.clocks.get(self.clock).pending = self
             .waiting
             .first()

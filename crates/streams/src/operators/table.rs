@@ -200,6 +200,7 @@ impl<K: Datum, V: Datum> TableStore<K, V> {
             }
             put => record.value.is_latest = put == Put::Latest,
         }
+
         if self.cached {
             return Ok(());
         }
@@ -262,6 +263,7 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
             context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
+
         let Some(store) = &self.store else {
             return context.forward(Record {
                 key,
@@ -270,6 +272,7 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
                 headers,
             });
         };
+
         // A cache finds the old value itself.
         let old = if store.old_values && !store.cached {
             store.get(context.engine, &key)?
@@ -487,6 +490,7 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
             Tombstones::Needed(_) => true,
             Tombstones::Always => false,
         };
+
         let old = match &self.store {
             _ if !self.old_values => None,
             Some(store) => store.get(context.engine, &key)?.map(|old| old.value),
@@ -496,6 +500,7 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
         if skips_nothing && self.old_values && old.is_none() && new.is_none() {
             return Ok(());
         }
+
         let value = Change {
             new,
             old,

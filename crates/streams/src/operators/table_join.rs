@@ -181,6 +181,7 @@ fn side<K: Datum, V: Datum, A: Datum, B: Datum>(
                 context.engine.drop_record(DropReason::Outdated);
                 return Ok(());
             }
+
             context.forward(Record {
                 key,
                 value: wrap(value),
@@ -228,6 +229,7 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
     factory(move |init| {
         let traits = init.traits;
         let old_values = table.old_values.load(Ordering::Relaxed);
+
         // An outer join over other joins of the same table keeps Java's results, one for each side. Its last row is right
         // all the same, and nothing subtracts the others.
         let is_outer = !table.needs.this && !table.needs.other;
@@ -235,6 +237,7 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
             && is_outer
             && !old_values
             && (table.left.is_join() || table.right.is_join());
+
         // Behind async calls, the changes that one record causes do not come together.
         let moment = if traits.stage == 0 {
             Release::EndOfRecord
@@ -320,12 +323,14 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
         if left.rules_out(needs.this, &right) || right.rules_out(needs.other, &left) {
             return Ok(());
         }
+
         let new = needs.join(joiner, left.current(), right.current())?;
         let old = if self.old_values {
             needs.join(joiner, left.old(), right.old())?
         } else {
             None
         };
+
         // A store logs a deletion with the time at hand.
         context.engine.current.timestamp = timestamp;
         let record = Record {
@@ -405,6 +410,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
         if waits.is_none() && self.held.is_empty() {
             return self.send(context, record);
         }
+
         let key = self.sides.identify(&record.key)?;
         if let Some(held) = self.held.get_mut(&key) {
             let first = &mut held.record;
@@ -421,6 +427,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
             };
             return Ok(());
         }
+
         match waits {
             None => return self.send(context, record),
             Some(Release::Commit) => self.hold_until_commit(context.engine, key, record),
@@ -452,6 +459,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
         else {
             return Ok(false);
         };
+
         context.engine.return_to(origin, &record)?;
         if moment == Release::EndOfRecord && self.lacks_a_change(context.engine, &record)? {
             self.hold_until_commit(context.engine, key, record);

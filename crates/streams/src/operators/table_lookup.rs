@@ -98,6 +98,7 @@ impl GraceBuffer {
             // The offsets that Java or an earlier release has committed do not have this clock.
             init.clocks.get(clock).latest = time_in(&place);
         }
+
         Ok(Self {
             store,
             grace,
@@ -122,6 +123,7 @@ impl GraceBuffer {
         engine
             .stores
             .set_operator_state(self.store, i64::from(self.sequence));
+
         let time = engine.current.timestamp;
         let place = [
             &[0][..],
@@ -131,6 +133,7 @@ impl GraceBuffer {
         ]
         .concat()
         .into();
+
         let held = BufferedChange::new(
             engine,
             time,
@@ -205,6 +208,7 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
                 timestamp,
                 headers,
             };
+
             match self
                 .key_of(&record)
                 .and_then(|key| self.join(context.engine, record, key))
@@ -243,6 +247,7 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
                 .drop_record(DropReason::null(record.value.is_none()));
             return Ok(());
         }
+
         if let (Some(grace), Some(buffer)) = (&self.plan.grace, &mut self.buffer)
             && let (Some(key), Some(value)) = (&record.key, &record.value)
             && buffer.accepts(context.engine, record.timestamp)
@@ -255,6 +260,7 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
             let store = buffer.store;
             return self.send_due(context, store, grace, due);
         }
+
         self.join(context.engine, record, key)?
             .map_or(Ok(()), |joined| context.forward(joined))
     }

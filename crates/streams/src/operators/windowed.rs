@@ -216,6 +216,7 @@ impl<K: Datum, A: Datum> Output<K, A> {
         if self.cached || self.closing.is_on() {
             return Ok(());
         }
+
         let timestamp = new.as_ref().map_or(record.0, |new| new.timestamp);
         let value = Change::latest(new.map(|new| new.value), old.filter(|_| self.old_values));
         let key = Windowed {
@@ -261,6 +262,7 @@ impl<K: Datum, A: Datum> Output<K, A> {
             };
             context.forward_stored(record, |record| stored(&self.store.format, record))?;
         }
+
         self.closing.sent(context.engine, close);
         Ok(())
     }
@@ -341,6 +343,7 @@ impl<K: Datum, V: Datum, A: Datum> TimeWindowed<K, V, A> {
         if to < 0 {
             return Ok(());
         }
+
         // No window closes between the two times.
         if last.is_some_and(|last| {
             self.windows
@@ -349,6 +352,7 @@ impl<K: Datum, V: Datum, A: Datum> TimeWindowed<K, V, A> {
         }) {
             return Ok(());
         }
+
         let from = last.map_or(0, |last| last - size + 1);
         self.output.send_closed(context, close, from..=to, headers)
     }
@@ -383,6 +387,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
+
         let watermark = context
             .engine
             .observe_for_lateness(self.output.clock, timestamp);
@@ -396,6 +401,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
         let fold = &self.fold;
         let mut index = None;
         let mut slice = None;
+
         if let (Some(changed), Some(combine)) = (&mut self.changed, &self.combine)
             && let starts = self.windows.first_and_last_start(timestamp)
             && let last_closed = watermark - self.windows.grace - self.windows.size
@@ -413,6 +419,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             }
             changed.close_slice(context.engine, index, combine)?;
         }
+
         for start in self.windows.starts(timestamp) {
             if start + self.windows.size <= watermark - self.windows.grace {
                 // Each window counts, as in Kafka Streams, but the policy decides once.
@@ -423,6 +430,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 }
                 continue;
             }
+
             let suffix = Suffix::window(start, 0);
             let mut changed = self.changed.as_mut().map(|changed| {
                 (
@@ -430,6 +438,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                     changed,
                 )
             });
+
             if let (Some((index, changed)), Some(value)) = (&mut changed, &value)
                 && changed.update(context.engine, (*index, suffix), timestamp, |old| {
                     fold.add_to(&key, value, old);
@@ -445,6 +454,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 }
                 continue;
             }
+
             let found = match changed
                 .as_ref()
                 .and_then(|(index, changed)| changed.get(*index, suffix))
@@ -455,12 +465,14 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                     .store
                     .read(&mut context.engine.stores, &keyed, start)?,
             };
+
             let (old, time) = match found {
                 Some(old) => (Some(old.value), timestamp.max(old.timestamp)),
                 None => (call(|| fold.start())?, timestamp),
             };
             let sent = old.as_ref().filter(|_| !self.output.cached).cloned();
             let mut new = fold.add_nullable(&key, value.clone(), old)?;
+
             if let Some(spiller) = &mut self.spiller {
                 spiller.spill(
                     context.engine,
@@ -469,6 +481,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                     new.as_mut(),
                 )?;
             }
+
             match (
                 new.map(|value| ValueAndTimestamp {
                     value,
@@ -485,6 +498,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 }
             }
         }
+
         if let (Some(changed), Some((index, starts))) = (&mut self.changed, slice) {
             changed.open_slice(index, starts);
         }

@@ -46,12 +46,14 @@ pub(crate) fn joined(mut outputs: Vec<Vec<OutputRecord>>) -> Vec<OutputRecord> {
     if outputs.len() < 2 {
         return outputs.pop().unwrap_or_default();
     }
+
     let mut joined = Vec::with_capacity(outputs.iter().map(Vec::len).sum());
     let mut rest: Vec<_> = outputs
         .into_iter()
         .flat_map(by_topic)
         .map(Vec::into_iter)
         .collect();
+
     loop {
         let heads = rest
             .iter()
@@ -72,6 +74,7 @@ fn by_topic(records: Vec<OutputRecord>) -> Vec<Vec<OutputRecord>> {
     {
         return vec![records];
     }
+
     let mut lists: Vec<Vec<OutputRecord>> = vec![Vec::new()];
     for record in records {
         if !record.topic.ends_with("-repartition") {

@@ -117,6 +117,7 @@ pub(crate) fn lead(
             }
         }
     }
+
     problems.extend(
         joined
             .iter()
@@ -141,6 +142,7 @@ pub(crate) fn lead(
         );
         return (responses, problems);
     }
+
     let candidates: Vec<Candidate> = joined
         .iter()
         .map(|member| candidate(tasks, member))
@@ -151,6 +153,7 @@ pub(crate) fn lead(
         leader.rules,
     );
     let mut next_rebalances = Vec::with_capacity(shares.len());
+
     for (member, share) in shares.iter_mut().enumerate() {
         let mut next_rebalance = if share.is_provisional {
             leader.probe_at
@@ -177,6 +180,7 @@ pub(crate) fn lead(
         }
         next_rebalances.push(next_rebalance);
     }
+
     let hosts = hosts(tasks, &joined, &shares);
     for ((member, share), next_rebalance) in joined.iter().zip(shares).zip(next_rebalances) {
         let inputs: BTreeMap<&TopicPartition, TaskId> = share
@@ -309,10 +313,12 @@ pub(crate) fn given(member: &str, assignment: Bytes) -> Result<TaskAssignment, S
             info.tasks.len()
         ));
     }
+
     let mut tasks = Tasks::new();
     for (task, at) in info.tasks.iter().copied().zip(assignment.partitions) {
         tasks.entry(task).or_default().insert(at);
     }
+
     let LeaderInfo {
         standbys,
         hosts,
@@ -378,6 +384,7 @@ mod tests {
                 error: 0,
                 report: Some(messages::Report::default()),
             };
+
             let owned = self.given.tasks.values().flatten().cloned().collect();
             let metadata = join(BTreeSet::from(["in".into()]), owned, 1, &info);
             JoinedMember {
@@ -416,6 +423,7 @@ mod tests {
             let member = members.iter_mut().find(|member| member.id == id).unwrap();
             member.given = given(&id, assignment).unwrap();
         }
+
         let mut seen = BTreeSet::new();
         for at in members
             .iter()
@@ -423,6 +431,7 @@ mod tests {
         {
             assert!(seen.insert(at.clone()), "{at} has two members");
         }
+
         members
             .iter()
             .any(|member| member.given.next_rebalance == 0)
@@ -467,6 +476,7 @@ mod tests {
                 .collect::<Vec<_>>(),
             [6, 6]
         );
+
         let host = Host {
             name: "m2".to_owned(),
             port: 1,
@@ -486,6 +496,7 @@ mod tests {
                 .iter()
                 .eq(members[1].given.tasks.keys())
         );
+
         // The first one is gone.
         members.remove(0);
         assert!(!play(&tasks, &mut members));
@@ -508,6 +519,7 @@ mod tests {
                     );
                 }
             }
+
             let mut members: Vec<Member> = (0..size).map(Member::new).collect();
             let settles = (0..6).any(|_| {
                 play(&tasks, &mut members);

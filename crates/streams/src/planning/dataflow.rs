@@ -76,6 +76,7 @@ impl Dataflow {
             .iter()
             .map(|part| (id_of(part), Traits::of(topology, part, parts)))
             .collect_map();
+
         // Records may pass several cycles, and be out of order before.
         let slice_ms = (topology.min_grace().unwrap_or(0) / 4).max(MIN_SLICE_MS);
         let mut dataflow = Self {
@@ -84,6 +85,7 @@ impl Dataflow {
             ..Self::default()
         };
         let mut ordered = BTreeSet::new();
+
         for (id, traits) in &all {
             if orders_results || dataflow.cycles.contains_key(&dataflow.component(*id)) {
                 ordered.extend(&traits.ancestry);
@@ -91,6 +93,7 @@ impl Dataflow {
                 ordered.extend(&traits.reader.upstream);
             }
         }
+
         dataflow.ordered = ordered
             .iter()
             .map(|part| dataflow.component(*part))
@@ -109,6 +112,7 @@ impl Dataflow {
                 dataflow.awaited.extend(&reader.upstream);
             }
         }
+
         for (id, traits) in all
             .iter()
             .filter(|(_, traits)| traits.is_join && traits.looks_up)
@@ -123,6 +127,7 @@ impl Dataflow {
                 .or_default()
                 .extend(sources);
         }
+
         dataflow.awaits_state = dataflow.awaited.iter().any(|part| all[part].has_state);
         dataflow
     }
@@ -158,6 +163,7 @@ impl Traits {
                 reader.upstream.extend(upstream);
             }
         }
+
         let plan = &topology.0;
         let members = plan.members(Some(part.id));
         let stores = plan.stores_of(&members);
@@ -248,6 +254,7 @@ mod tests {
                 .stream("in", Consumed::with(Str, Str))
                 .select_key(|_, value| value.clone()),
         );
+
         let topology = builder.build().unwrap();
         let Dataflow {
             ordered,
@@ -273,6 +280,7 @@ mod tests {
             |_, stream| drop(grouped(stream).count(Materialized::named("n"))),
             [&[], &[], &[]],
         );
+
         let minutes = Tumbling::of(Duration::from_secs(60));
         check(
             |_, stream| {
@@ -310,6 +318,7 @@ mod tests {
             joined,
             |_, left, _| left.clone(),
         );
+
         let topology = builder.build().unwrap();
         let dataflow = Dataflow::of(&topology, &topology.subtopologies("app"), false);
         assert_eq!(

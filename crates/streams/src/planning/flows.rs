@@ -54,6 +54,7 @@ pub(crate) fn timed_inputs(topology: &Topology, application_id: &str) -> BTreeMa
             .map(|store| store.kind)
             .collect()
     };
+
     let mut inputs = BTreeMap::<i32, Topics>::new();
     for (input, behind) in sources(plan, application_id) {
         if let Some(node) = behind.iter().find(|node| {
@@ -244,6 +245,7 @@ mod tests {
         bookings
             .join(&rooms, Joined::new(), |_, booking, _| booking.clone())
             .to("out", Produced::with(Str, Str));
+
         let topology = builder.build().unwrap();
         let behind = |input: &str, with_outputs| {
             Vec::from_iter(topics_behind(&topology, "app", &input.into(), with_outputs)).join(" ")

@@ -83,6 +83,7 @@ impl Layout {
         {
             return Err(Error::Topics(vec![problem]));
         }
+
         let counts = existing
             .iter()
             .map(|(name, metadata)| (Arc::clone(name), metadata.partitions))
@@ -151,6 +152,7 @@ impl Layout {
                 Some(_) => {}
             }
         }
+
         if self.has_patterns
             && resolve(written, application_id, existing)?.subtopologies(application_id)
                 != self.parts
@@ -222,6 +224,7 @@ impl Layout {
                 id.subtopology
             ));
         };
+
         // The leader may know other matches of a pattern.
         let may_match = |at: &TopicPartition| self.has_patterns && !self.inputs.contains(&at.topic);
         if let Some(at) = given
@@ -233,6 +236,7 @@ impl Layout {
                 at.topic
             ));
         }
+
         // Without state, the leader may only not have seen a new partition yet.
         let lacking = known
             .difference(given)

@@ -82,6 +82,7 @@ impl Restoration {
                 goal: nothing,
             })
         };
+
         let followers: Result<_, Error> = specs.iter().map(follower).collect();
         Ok(Self {
             task,
@@ -477,11 +478,13 @@ mod tests {
             ..InputRecord::default()
         };
         task.offer(&at, offsets.map(word).collect()).unwrap();
+
         let mut records = Vec::new();
         while task.step(0, 100, &mut records).unwrap() == Step::Again {}
         let mut commit = task.prepare_commit().unwrap();
         let log = std::mem::take(&mut commit.records);
         task.committed(commit, &BTreeMap::new()).unwrap();
+
         let last = records
             .last()
             .and_then(|record| record.value.clone())
@@ -514,6 +517,7 @@ mod tests {
                 headers,
             });
         }
+
         let bounds = restoration.changelogs().into_iter().map(|at| {
             let end = topics.get(&at.topic).map_or(0, Vec::len) as i64;
             (
@@ -525,6 +529,7 @@ mod tests {
                 },
             )
         });
+
         let logs: BTreeMap<_, _> = bounds.collect();
         restoration.begin(&logs, now).unwrap();
         let mut begin = restoration.positions();
@@ -537,6 +542,7 @@ mod tests {
                 restoration.apply(at, record.clone()).unwrap();
             }
         }
+
         assert_eq!(restoration.missing(), 0);
         restoration.save().unwrap();
         begin
@@ -591,11 +597,13 @@ mod tests {
                 ..InputRecord::default()
             };
             task.offer(&at, vec![record]).unwrap();
+
             let mut records = Vec::new();
             while task.step(0, 1, &mut records).unwrap() == Step::Again {}
             let mut commit = task.prepare_commit().unwrap();
             records.append(&mut commit.records);
             task.committed(commit, &BTreeMap::new()).unwrap();
+
             let (sent, log): (Vec<_>, Vec<_>) = records
                 .into_iter()
                 .partition(|record| &*record.topic == "out");
@@ -668,6 +676,7 @@ mod tests {
             .into_iter()
             .map(|at| (at, Log { end: 10, ..LOG }));
         restoration.begin(&logs.collect(), 100).unwrap();
+
         let at = TopicPartition::new("app-all-changelog", 3);
         for (end, time, position, expected) in
             [(20, 200, 5, 100), (30, 300, 15, 100), (30, 400, 30, 400)]

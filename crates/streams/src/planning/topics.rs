@@ -46,6 +46,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
     if !problems.is_empty() {
         return Err(problems);
     }
+
     let mut known: Partitions = sources
         .into_iter()
         .map(|topic| (Arc::clone(topic), existing[topic]))
@@ -55,6 +56,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
     for group in parts.iter().flat_map(|part| &part.copartitioned) {
         problems.extend(align(group, parts, &mut known));
     }
+
     let mut topics = Topics {
         own: Vec::new(),
         inputs: known,
@@ -66,6 +68,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
             .max()
             .copied()
             .unwrap_or(0);
+
         for repartition in &part.repartition_sources {
             let partitions = topics.inputs.get(&repartition.topic).copied().unwrap_or(0);
             topics.own.push(InternalTopic {
@@ -74,6 +77,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
                 configs: repartition_configs(),
             });
         }
+
         topics
             .own
             .extend(part.changelogs.iter().map(|changelog| InternalTopic {
@@ -82,6 +86,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
                 configs: changelog_configs(changelog),
             }));
     }
+
     for topic in &topics.own {
         if let Some(found) = existing
             .get(&topic.name)
@@ -93,6 +98,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
             ));
         }
     }
+
     if problems.is_empty() {
         Ok(topics)
     } else {
@@ -106,6 +112,7 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
         .iter()
         .flat_map(|part| &part.repartition_sources)
         .collect();
+
     // Topics whose writers read topics that are not counted yet have to wait. Those of a join by a foreign key wait for each
     // other, so in the end the topics that are known must do.
     let mut needs_all_inputs = true;
@@ -129,6 +136,7 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
                     counts.into_iter().flatten().max()
                 }
             };
+
             let Some(partitions) = given.or_else(counted) else {
                 return true;
             };
@@ -136,6 +144,7 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
             needs_all_inputs = true;
             false
         });
+
         if left.len() < before {
             continue;
         }
@@ -170,6 +179,7 @@ fn align(
         .filter_map(|topic| Some((topic, *known.get(topic)?)))
         .collect_map();
     let numbers: BTreeSet<i32> = fixed.values().copied().collect_set();
+
     if numbers.len() > 1 {
         let counts: Vec<String> = fixed
             .iter()
@@ -180,6 +190,7 @@ fn align(
             counts.join(", ")
         ));
     }
+
     let largest = || {
         group
             .iter()
@@ -187,6 +198,7 @@ fn align(
             .max()
             .copied()
     };
+
     let number = numbers.first().copied().or_else(largest)?;
     for topic in group.iter().filter(|topic| is_free(topic)) {
         known.insert(Arc::clone(topic), number);
@@ -276,6 +288,7 @@ mod tests {
                 .unwrap()
         };
         assert_eq!(own("app-paid-left-repartition").partitions, 8);
+
         let counts = own("app-counts-changelog");
         assert_eq!(counts.partitions, 8);
         assert!(
@@ -297,6 +310,7 @@ mod tests {
             Materialized::named("homes").values(Str),
             |_, city| city.clone(),
         );
+
         let parts = builder.build().unwrap().subtopologies("app");
         let topics = plan(&parts, &existing(&[("people", 3), ("cities", 8)])).unwrap();
         let counts = topics

@@ -162,10 +162,12 @@ impl WatermarkPlanner {
         let new = self.start_probe(sample);
         probes.retain(|probe| probe.waits_at_sources || !new.waits_at_sources);
         push_thinned(&mut probes, new);
+
         let arrived = probes
             .extract_if(.., |probe| self.advance(probe, sample))
             .last();
         self.probes = probes;
+
         let Some(Probe {
             mut watermark,
             slowest,
@@ -179,6 +181,7 @@ impl WatermarkPlanner {
             self.holder = blocker;
             return None;
         };
+
         self.holder = slowest;
         let ends = |is_derived: bool| {
             let ends = sample
@@ -188,6 +191,7 @@ impl WatermarkPlanner {
             ends.map(|(at, end)| (at.clone(), *end)).collect_map()
         };
         (watermark.ends, watermark.source_ends) = (ends(true), ends(false));
+
         let is_active = |at: &&TopicPartition| Some(self.growth[*at].1) > watermark.idle_since;
         watermark.active_sources = watermark
             .source_ends
@@ -234,6 +238,7 @@ impl WatermarkPlanner {
                 self.growth.insert(at.clone(), (*end, now));
             }
         }
+
         let others_go_on = self.others_go_on(sample);
         for (id, input) in inputs_of(sample) {
             let was_left_out = self.is_left_out(id);
@@ -248,6 +253,7 @@ impl WatermarkPlanner {
             if last.committed < input.end {
                 history.active_at = now;
             }
+
             let had_backlog = last.committed < last.end;
             if (last.committed, last.pending, had_backlog)
                 != (input.committed, input.pending, has_backlog)
@@ -256,6 +262,7 @@ impl WatermarkPlanner {
             } else if (has_backlog && others_go_on) || (!has_backlog && input.pending.is_some()) {
                 history.stalled_for += elapsed;
             }
+
             if self.is_left_out(id) && !was_left_out {
                 let cause = self.describe(
                     id,
@@ -304,6 +311,7 @@ impl WatermarkPlanner {
             .rposition(|(at, _)| sample.began - *at >= self.timeouts.idle);
         let (idle_since, idle_time) = before_idle.map(|index| self.sampled_at[index]).unzip();
         self.sampled_at.drain(..before_idle.unwrap_or(0));
+
         let waits_at_sources = sample.retimed_flows > 0 || self.upstream.has_orphan();
         let idle_time = idle_time.filter(|_| !waits_at_sources).unwrap_or(-1);
         let watermark = Watermark {
@@ -320,6 +328,7 @@ impl WatermarkPlanner {
             awaited_time: None,
             waits_at_sources,
         };
+
         let is_source = |((flow, _), _): &(InputId, _)| {
             !waits_at_sources && self.upstream.is_source(&self.upstream.flows[*flow])
         };
@@ -328,6 +337,7 @@ impl WatermarkPlanner {
             .map(|(_, input)| input.time)
             .min()
             .unwrap_or(if waits_at_sources { -1 } else { i64::MAX });
+
         for (id, input) in sources().filter(|(id, _)| !self.is_left_out(*id)) {
             if input.committed < input.end {
                 probe.limit(input.time, id, Cause::Backlog);
@@ -350,6 +360,7 @@ impl WatermarkPlanner {
                     return false;
                 }
             }
+
             let is_retimed = probe.flow < sample.retimed_flows;
             if is_retimed {
                 probe.awaited_time = probe
@@ -359,6 +370,7 @@ impl WatermarkPlanner {
                     return false;
                 }
             }
+
             for (partition, input) in inputs.iter().enumerate() {
                 let id = (probe.flow, partition);
                 if let Some(pending) = input

@@ -156,6 +156,7 @@ impl<A: Datum> ChangedAggregates<A> {
             cause,
         };
         self.next_revision += 1;
+
         let found = self.find(key, suffix);
         let entries = &mut self.keys[key.0].entries;
         let freed = match found {
@@ -198,6 +199,7 @@ impl<A: Datum> ChangedAggregates<A> {
         let Some((last, earlier)) = self.keys[key.0].entries.split_last() else {
             return Ok(false);
         };
+
         let start = last.suffix.session_start();
         let end = last.suffix.time();
         let at = earlier.len();
@@ -208,6 +210,7 @@ impl<A: Datum> ChangedAggregates<A> {
         if has_others || start > time + gap || end < first_open.max(time - gap) {
             return Ok(false);
         }
+
         self.update_at(engine, (key, at), time, add)?;
         self.keys[key.0].entries[at].suffix = Suffix::session(start.min(time), end.max(time));
         Ok(true)
@@ -253,6 +256,7 @@ impl<A: Datum> ChangedAggregates<A> {
         let mut buffer = Vec::new();
         self.count(engine, (0, 0), (self.records, self.bytes));
         self.indexes = KeyMap::default();
+
         let keys = std::mem::take(&mut self.keys);
         let kind = engine.stores.kind(self.store);
         for ChangedKey {

@@ -170,6 +170,7 @@ impl PartitionGroup {
             return Ok(None);
         };
         self.heap.pop();
+
         let partition = &mut self.partitions[index];
         let mut count = 1;
         loop {
@@ -188,11 +189,13 @@ impl PartitionGroup {
             }
             count += 1;
         }
+
         partition.waiting_bytes -= partition
             .waiting
             .range(..count)
             .map(InputRecord::size)
             .sum::<usize>();
+
         let records = partition.waiting.drain(..count).collect();
         let decoded = partition
             .decoded
@@ -244,6 +247,7 @@ impl Heap {
         let Some(first) = self.0.first_mut() else {
             return Some(last);
         };
+
         let top = std::mem::replace(first, last);
         let mut at = 0;
         while 2 * at + 1 < self.0.len() {
@@ -298,6 +302,7 @@ mod tests {
                     .collect::<Vec<_>>(),
             ));
         }
+
         let expected: Vec<_> = expected
             .iter()
             .map(|(partition, times)| (*partition, times.to_vec()))
@@ -364,6 +369,7 @@ mod tests {
             (group.partitions[0].with_times(), group.next_time()),
             (1, Some(10))
         );
+
         let run = group.next(100, 30).unwrap().unwrap();
         let decoded: Vec<i64> = run
             .decoded

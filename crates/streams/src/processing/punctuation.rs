@@ -75,6 +75,7 @@ impl Punctuations {
                 .due
                 .map(|due| due.min(now.saturating_add(schedule.interval)));
         }
+
         let due = self
             .0
             .iter()

@@ -121,6 +121,7 @@ impl Task {
             emit_interval,
             wall_time,
         } = options;
+
         let members = plan.members(match part {
             Part::Whole => None,
             Part::Subtopology(group) => Some(group),
@@ -132,6 +133,7 @@ impl Task {
         let mut engine = Engine::new(stores, globals);
         engine.errors.policy = errors;
         (engine.clocks.wall_time, engine.clocks.emit_interval) = (wall_time, millis(emit_interval));
+
         let mut one_by_one = false;
         for node in members.iter().map(|at| &plan.nodes[*at]) {
             let children = node
@@ -145,12 +147,14 @@ impl Task {
                 one_by_one = true;
             }
         }
+
         one_by_one |= engine.stages.has_callers() || !engine.rejoining.is_empty();
         for (store, name) in engine.stores.expiring() {
             engine
                 .clocks
                 .register(name, ClockKind::Retention(store), None);
         }
+
         let inputs = inputs(plan, &members, &application_id, partition);
         let mut task = Self {
             application_id,
@@ -427,6 +431,7 @@ fn add_operator(
         node: index,
         traits,
     };
+
     let operator = node.make.as_ref().map(|open| open(&mut init)).transpose()?;
     let NodeTraits {
         by_record,
@@ -441,6 +446,7 @@ fn add_operator(
         by_record,
         stage,
     });
+
     if let Role::Async(limits) = node.role {
         engine.stages.add_caller(index, stage, limits);
     }

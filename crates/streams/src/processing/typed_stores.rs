@@ -108,6 +108,7 @@ impl<K: 'static, V: 'static> KeyValues<K, V> {
                 timestamp,
             }));
         }
+
         let bytes = stores.get(self.id, &key)?;
         bytes
             .map(|bytes| self.format.read_stamped(&bytes))

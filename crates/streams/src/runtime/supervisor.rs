@@ -50,6 +50,7 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Instance, En
             Some(pool) => Arc::clone(&pool.0),
             None => Arc::new(Workers::new(settings.config.threads)?),
         };
+
         // The client's connections live in the instance's runtime. The set ends the job if this call is dropped.
         let mut beginning = JoinSet::new();
         beginning.spawn_on::<Job<_>>(Box::pin(begin(topology, settings)), workers.handle());
@@ -65,6 +66,7 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Instance, En
         for thread in threads {
             work.spawn_on(start_thread(&shared, thread, &workers)?, workers.handle());
         }
+
         let ending = workers
             .handle()
             .spawn::<Job<()>>(Box::pin(supervise(shared, work)));
@@ -91,6 +93,7 @@ async fn begin(topology: Topology, settings: Settings) -> Result<Startup, Error>
             reader.follow(shared.lifecycle.stop_signal()),
         ));
     }
+
     work.spawn(until_stop(
         &shared,
         Duration::ZERO,
@@ -103,14 +106,17 @@ async fn begin(topology: Topology, settings: Settings) -> Result<Startup, Error>
             barrier_lookup::take_on_request(Arc::clone(&shared), component),
         ));
     }
+
     for subtopology in shared.watermarks.keys() {
         let lookup = WatermarkLookup::open(&shared, *subtopology).await;
         work.spawn(until_stop(&shared, Duration::ZERO, lookup.run()));
     }
+
     let mut threads = Vec::new();
     for number in 0..shared.config.threads.max(1) {
         threads.push(StreamThread::open(Arc::clone(&shared), number).await?);
     }
+
     Ok(Startup {
         shared,
         threads,
@@ -160,6 +166,7 @@ fn start_thread(
         // The runtime must outlive the loop.
         drop(kept);
     });
+
     if shared.tuning.pool.is_some() {
         workers.run_on_demand(run);
     } else {
@@ -169,6 +176,7 @@ fn start_thread(
             .spawn(move || workers.handle().block_on(run))
             .map_err(|error| Error::Thread(error.into()))?;
     }
+
     Ok(Box::pin(wait_for_thread(
         Arc::clone(shared),
         control,
@@ -191,6 +199,7 @@ async fn wait_for_thread(
         // The rest is for leaving the group.
         sleep(limit / 5 * 4).await;
     };
+
     let outcome = tokio::select! {
         outcome = &mut outcome => Ok(outcome),
         () = overdue => {
@@ -198,6 +207,7 @@ async fn wait_for_thread(
             timeout(limit / 6, outcome).await
         }
     };
+
     match outcome {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(_)) => Err(Error::Thread("a stream thread has panicked".into())),
@@ -215,6 +225,7 @@ async fn supervise(shared: Arc<Shared>, mut work: JoinSet<Result<(), Error>>) ->
             outcome = outcome.and(ended);
         }
     }
+
     let failure = |error: &Error| match error {
         Error::Record { .. } if !shared.config.errors.logs_causes => {
             ApplicationFailure(error.to_string().into())

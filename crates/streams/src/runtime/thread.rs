@@ -128,11 +128,13 @@ impl StreamThread {
         let member = Membership::join(&shared, number);
         let mut outputs = Outputs::new(&shared, member.session());
         outputs.open(&name).await?;
+
         let mut standbys = Standbys::new(Arc::clone(&shared));
         if number == 0 && shared.tuning.follows_at_start {
             // The first assignment ends them.
             standbys.keep(&offset_sums(&shared).into_keys().collect());
         }
+
         Ok(Self {
             name,
             control: Arc::default(),
@@ -178,6 +180,7 @@ impl StreamThread {
         };
         self.shared.lifecycle.request_stop();
         self.drop_tasks();
+
         let Self {
             group,
             mut standbys,
@@ -191,10 +194,12 @@ impl StreamThread {
                 tasks.shut_down()
             )
         };
+
         let overdue = async {
             let _ = cancelled.wait_for(|cancelled| *cancelled).await;
             sleep(limit / 20).await;
         };
+
         // If the coordinator is not told, the session times out. An instance that was dropped has nobody who cancels.
         tokio::select! {
             _ = timeout(limit, cleanup) => {}
@@ -245,10 +250,12 @@ impl StreamThread {
                 pause = Duration::ZERO;
             }
         }
+
         let mut pause = pause.min(self.report());
         if is_idle && self.is_idle() {
             pause = idling::SLEEP;
         }
+
         tokio::select! {
             biased;
             _ = self.stop.changed() => {}
@@ -285,6 +292,7 @@ impl StreamThread {
         if since.elapsed() <= self.shared.config.patience {
             return Ok(false);
         }
+
         // The time for retries is used up.
         self.retry = RetryState::Retrying {
             since,
@@ -308,12 +316,14 @@ impl StreamThread {
                 error if error.is_outage() => RetryCause::Outage,
                 _ => return Err(error),
             };
+
             let Some(pause) =
                 self.retry
                     .on_error(Instant::now(), cause, self.shared.config.patience)
             else {
                 return Err(error);
             };
+
             tracing::warn!(
                 "{}: beginning again from the last commit: {}",
                 self.name,
@@ -323,17 +333,20 @@ impl StreamThread {
             self.shared.check_topics.notify_one();
             self.drop_tasks();
             self.report_activity();
+
             if timeout(pause, self.stop.wait_for(|stop| *stop))
                 .await
                 .is_ok()
             {
                 return Err(error);
             }
+
             match self.outputs.open(&self.name).await {
                 Ok(()) => break,
                 Err(again) => error = again.into(),
             }
         }
+
         for id in self.tasks.runnable.keys().copied().collect::<Vec<_>>() {
             self.tasks.open(id);
         }

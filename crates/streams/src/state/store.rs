@@ -224,6 +224,7 @@ impl Stores {
             store.flushed = store.observed;
             stores.push(store);
         }
+
         Ok(Self {
             state,
             partition,
@@ -338,6 +339,7 @@ impl Stores {
             origin: None,
         };
         let stamped = |value: Bytes| layout::stamped(record.timestamp, &value);
+
         match kind {
             StoreKind::Versioned { .. } => {
                 self.put_version(id, &key, record.timestamp, record.value)?;
@@ -351,6 +353,7 @@ impl Stores {
                         "a changelog has a key that is too short".into(),
                     ));
                 };
+
                 if matches!(kind, StoreKind::Window { .. }) && suffix.1 > 0 {
                     // A join must not use this sequence number again, or it would replace a record with the same key and time.
                     self.set_operator_state(
@@ -361,6 +364,7 @@ impl Stores {
                             .max(self.operator_state(id).unwrap_or(0)),
                     );
                 }
+
                 let value = if kind.is_stamped() {
                     record.value.map(stamped)
                 } else {
@@ -389,6 +393,7 @@ impl Stores {
                 self.window(id, &key[..length], suffix)?
             }
         };
+
         let stamped = |value: Bytes| {
             if kind.is_stamped() {
                 layout::stamped(record.timestamp, &value)
@@ -425,6 +430,7 @@ impl Stores {
         store.segment_keys = SegmentKeys::default();
         (store.observed, store.flushed) = (-1, -1);
         (store.operator_state, store.operator_state_changed) = (None, false);
+
         let name = &store.spec.name;
         let rows = [
             MetaRow::Changelog { name, partition },

@@ -52,6 +52,7 @@ fn counts(
             windows
         }
     };
+
     match windows {
         Windows::Tumbling => {
             fixed(grouped.windowed_by(Tumbling::of(MINUTE).grace(GRACE))).count(store)
@@ -85,6 +86,7 @@ fn windowed(windows: Windows, results: Results) -> Topology {
             |clicks, views| clicks * 1000 + views,
         ),
     };
+
     let keys: DynSerde<Windowed<String>> = match windows {
         Windows::Sessions => Arc::new(SessionWindowed::new(Str)),
         _ => Arc::new(TimeWindowed::new(Str, MINUTE)),
@@ -122,6 +124,7 @@ fn inputs(dice: &mut Dice, count: usize) -> Inputs {
             ..InputRecord::default()
         });
     };
+
     let mut now = 0;
     for _ in 0..count {
         now += match dice.below(20) {
@@ -129,6 +132,7 @@ fn inputs(dice: &mut Dice, count: usize) -> Inputs {
             1 if dice.below(10) == 0 => dice.below(200_000_000),
             _ => dice.below(2_000),
         };
+
         let late = if dice.below(4) == 0 {
             dice.below(4_000)
         } else {
@@ -145,6 +149,7 @@ fn inputs(dice: &mut Dice, count: usize) -> Inputs {
             format!("user-{}", dice.below(4)),
         );
     }
+
     for topic in ["clicks", "views"] {
         add(topic, now + 1_000_000_000, "end".to_owned());
     }
@@ -194,6 +199,7 @@ fn run(
             task = open(topology, inputs, options);
         }
     }
+
     written.retain(|record| &*record.topic == "out");
     written
 }
@@ -240,6 +246,7 @@ fn compare(
         ends: false,
     }));
     assert!(!expected.is_empty(), "{case}: no results");
+
     for caches in [false, true] {
         let options = TaskOptions {
             caches,
@@ -329,6 +336,7 @@ fn a_backlog_gives_each_closed_window_once() {
             .entry((click.key.clone().unwrap(), click.timestamp / minute))
             .or_default() += 1;
     }
+
     let last = clicks.iter().map(|click| click.timestamp).max().unwrap();
     let closed = last - i64::try_from(GRACE.as_millis()).unwrap();
     expected.retain(|(_, window), _| (window + 1) * minute <= closed);
@@ -349,6 +357,7 @@ fn a_backlog_gives_each_closed_window_once() {
                 ends: false,
             },
         );
+
         let count = |record: &OutputRecord| {
             i64::from_be_bytes(record.value.as_deref().unwrap().try_into().unwrap())
         };

@@ -87,6 +87,7 @@ fn sensitive(map: impl Fn(&Stream) -> Stream) -> Topology {
     });
     write(both.clone(), "joined");
     write(both.process(&[], || Times), "times");
+
     let windows = mapped
         .merge(&read("b"))
         .group_by_key(Grouped::with(Str, Str))
@@ -110,6 +111,7 @@ fn results_are_those_of_a_blocking_function_although_calls_end_in_any_order() {
             Text::Ok(format!("{value}!"))
         })
     });
+
     for seed in 0..8 {
         let [blocking, concurrent] = [&blocking, &concurrent].map(|topology| {
             let mut rig = Rig::with(topology, seed % 2 == 0, ErrorPolicy::default());
@@ -129,6 +131,7 @@ fn results_are_those_of_a_blocking_function_although_calls_end_in_any_order() {
             }
             rig
         });
+
         for topic in ["joined", "times", "counts"] {
             assert!(!blocking.records(topic).is_empty());
             assert_eq!(
@@ -168,6 +171,7 @@ fn calls_of_a_key_run_one_after_the_other_and_all_within_the_limit() {
         rig.values("out"),
         Vec::from_iter((0..100).map(|number| number.to_string()))
     );
+
     let order = running.lock().unwrap().1.clone();
     assert!(
         (0..7).all(|key| order.iter().filter(|number| *number % 7 == key).is_sorted()),
@@ -207,6 +211,7 @@ fn a_task_takes_no_input_beyond_the_limits_of_its_calls() {
         (many, 1, 2),
         (Concurrency::of(6).overlapping_keys(), 1, 6),
     ];
+
     for (concurrency, keys, taken) in cases {
         let gate = Arc::new(Semaphore::new(0));
         let mut rig = Rig::new(&gated(["in", "out"], concurrency, &gate, &Arc::default()));
@@ -218,6 +223,7 @@ fn a_task_takes_no_input_beyond_the_limits_of_its_calls() {
                 number,
             );
         }
+
         let progress = rig
             .task
             .advance(0, StepLimit::records(1000), &mut rig.written)
@@ -233,6 +239,7 @@ fn a_task_takes_no_input_beyond_the_limits_of_its_calls() {
             Progress::AwaitsCalls { until: None }
         );
         gate.add_permits(20);
+
         let commit = rig.task.prepare_commit().unwrap();
         assert_eq!(
             (commit.records.len(), commit.offsets[0].1),
@@ -256,11 +263,13 @@ async fn errors_of_calls_go_to_the_policy_and_outages_do_not() {
             })
         })
     };
+
     let errors = ErrorPolicy::always(Decision::DeadLetter("dead".into()));
     let mut rig = Rig::with(&topology(LIMIT), true, errors.clone());
     for value in ["first", "error", "panic", "last"] {
         rig.offer("in", "k", Some(value), 0);
     }
+
     rig.finish();
     assert_eq!(rig.values("out"), ["first", "last"]);
     assert_eq!(rig.values("dead"), ["error", "panic"]);
@@ -275,6 +284,7 @@ async fn errors_of_calls_go_to_the_policy_and_outages_do_not() {
                 .is_outage()
         );
     }
+
     let error = TestDriver::new(&topology(LIMIT))
         .unwrap()
         .input("in", Str, Str)
@@ -363,6 +373,7 @@ async fn an_async_processor_is_started_once_and_closed_by_a_stop() {
     for topic in ["in", "out"] {
         place.create(topic, 1).await;
     }
+
     place
         .send("in", ["a", "b"].map(|key| (key.to_owned(), String::new())))
         .await;
@@ -435,6 +446,7 @@ async fn slow_calls_of_one_partition_make_no_record_late_behind_a_repartition() 
     let place = Place::new().await;
     place.create("in", 3).await;
     place.create("out", 1).await;
+
     let start = testkit::now_ms() / 1000 * 1000 - RECORDS * 1000;
     for number in 0..RECORDS {
         let key = number.to_string();
@@ -449,6 +461,7 @@ async fn slow_calls_of_one_partition_make_no_record_late_behind_a_repartition() 
         };
         place.producer.send(record).await.unwrap();
     }
+
     place.producer.flush().await.unwrap();
     let topology = through(|stream| {
         let moved = stream.map_async(Concurrency::of(16), |_, value| async move {
@@ -463,6 +476,7 @@ async fn slow_calls_of_one_partition_make_no_record_late_behind_a_repartition() 
         let counts = windows.count(Materialized::named("counts")).to_stream();
         counts.map(|key, count| (key.unwrap().window.start.to_string(), count.to_string()))
     });
+
     let application = crate::start(&topology, place.config("app"), &[]).await;
     let last = (start + (RECORDS - 1) * 1000).to_string();
     let records = place

@@ -71,6 +71,7 @@ fn run(build: Build, stays_decoded: bool) -> (Vec<Vec<OutputRecord>>, usize) {
         store,
     )
     .to("out", Produced::with(Str, Str));
+
     let options = TaskOptions {
         caches: true,
         errors: ErrorPolicy::always(Decision::Skip),
@@ -80,6 +81,7 @@ fn run(build: Build, stays_decoded: bool) -> (Vec<Vec<OutputRecord>>, usize) {
     let mut commits = Vec::new();
     let mut outputs = Vec::new();
     let mut random = 1_u64;
+
     for offset in 0..3000 {
         random = random
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -95,6 +97,7 @@ fn run(build: Build, stays_decoded: bool) -> (Vec<Vec<OutputRecord>>, usize) {
             value,
             ..InputRecord::default()
         };
+
         let table = TopicPartition::new("table", 0);
         let at = if random.is_multiple_of(11) && task.reads(&table) {
             table
@@ -103,6 +106,7 @@ fn run(build: Build, stays_decoded: bool) -> (Vec<Vec<OutputRecord>>, usize) {
         };
         task.offer(&at, vec![record]).unwrap();
         task.step(0, 10, &mut outputs).unwrap();
+
         if offset % 200 == 199 {
             assert!(task.uncommitted() > 0 && task.uncommitted_bytes() > 0);
             let mut commit = task.prepare_commit().unwrap();
@@ -185,6 +189,7 @@ fn aggregates_that_change_in_place() {
             },
         ],
     ];
+
     for [by_value, in_place] in pairs {
         assert_eq!(run(in_place, true).0, run(by_value, false).0);
     }
@@ -201,6 +206,7 @@ fn a_policy_without_copies_still_knows_the_offset_of_a_failed_result() {
         .count(Materialized::named("store"))
         .to_stream()
         .try_map_values(|_, _| Err::<String, _>("refused"));
+
     let errors = ErrorPolicy::new(move |failed| {
         sender
             .send(
@@ -211,6 +217,7 @@ fn a_policy_without_copies_still_knows_the_offset_of_a_failed_result() {
             .unwrap();
         Decision::Skip
     });
+
     let options = TaskOptions {
         caches: true,
         errors: errors.without_copies(),
@@ -238,6 +245,7 @@ fn sessions_that_grow_and_merge() {
             .windowed_by(SessionWindows::of(ms(25)).grace(ms(20)));
         flat(&sessions.aggregate(String::new, add, |_, left, right| left + &right, store))
     };
+
     // The tombstones of a commit come before its other records. Those in a changelog have the time of their cause.
     check(build, |records| {
         records
@@ -279,6 +287,7 @@ fn a_record_whose_time_is_in_its_value_is_decoded_once() {
             Consumed::with(Str, texts.clone()).decoded_timestamps(time),
         )
         .to("out", Produced::with(Str, Str));
+
     let mut task = Task::open(
         &builder.build().unwrap(),
         Part::Whole,
@@ -286,6 +295,7 @@ fn a_record_whose_time_is_in_its_value_is_decoded_once() {
         TaskOptions::new("app"),
     )
     .unwrap();
+
     let record = |time: &'static str| InputRecord {
         value: Some(Bytes::from(time)),
         ..InputRecord::default()
@@ -295,10 +305,12 @@ fn a_record_whose_time_is_in_its_value_is_decoded_once() {
         ["5", "-1", "7", "6", "9"].map(record).into(),
     )
     .unwrap();
+
     let mut outputs = Vec::new();
     while task.waiting() > 0 {
         task.step(0, 3, &mut outputs).unwrap();
     }
+
     let found: Vec<_> = outputs
         .iter()
         .map(|record| (record.timestamp, record.value.clone().unwrap()))
@@ -333,12 +345,14 @@ fn slices_give_the_records_of_whole_windows_in_the_same_order() {
             store,
         ))
     }
+
     let builds: [Build; 4] = [
         build::<100, 20>,
         build::<900, 300>,
         build::<250, 170>,
         build::<30, 20>,
     ];
+
     for build in builds {
         let expected = run(build, false).0;
         assert_eq!(COMBINED.load(Relaxed), 0);
@@ -403,6 +417,7 @@ fn results_that_are_flushed_together_each_keep_their_input_record() {
             Ok(record.with_value(Some(offset.to_string())))
         });
     results.to("out", Produced::with(Str, Str));
+
     let errors = ErrorPolicy::always(Decision::DeadLetter("dead".into()));
     let options = TaskOptions {
         caches: true,
@@ -422,6 +437,7 @@ fn results_that_are_flushed_together_each_keep_their_input_record() {
         (0..300).map(record).collect(),
     )
     .unwrap();
+
     let mut outputs = Vec::new();
     task.step(0, 300, &mut outputs).unwrap();
     task.drain(
@@ -430,6 +446,7 @@ fn results_that_are_flushed_together_each_keep_their_input_record() {
         &mut outputs,
     )
     .unwrap();
+
     for (topic, is_refused) in [("out", false), ("dead", true)] {
         let found = outputs
             .iter()

@@ -58,14 +58,17 @@ fn each_dropped_record_is_counted_with_its_reason() {
                 record.timestamp
             }
         });
+
         let texts = builder
             .stream("in", consumed)
             .peek(|_, text| assert!(text != "panic"));
         texts.to("out", Produced::with(Str, Fussy));
+
         let grouped = texts.group_by_key(Grouped::with(Str, Str));
         grouped
             .windowed_by(Tumbling::of(SECOND))
             .count(Materialized::named("windows"));
+
         let moved = builder
             .stream("moved", Consumed::with(Str, Str))
             .repartition(Repartitioned::with(Str, Str).name("again"));
@@ -73,6 +76,7 @@ fn each_dropped_record_is_counted_with_its_reason() {
             .group_by_key(Grouped::with(Str, Str))
             .count(Materialized::named("counts"));
     });
+
     for (text, time) in [
         ("read", 0),
         ("write", 0),
@@ -83,6 +87,7 @@ fn each_dropped_record_is_counted_with_its_reason() {
     ] {
         driver.input("in", Str, Str).send("k", text, time).unwrap();
     }
+
     driver.input("moved", Str, Str).delete("k", 0).unwrap();
     driver
         .input("moved", Str, Str)
@@ -128,6 +133,7 @@ fn neither_an_outage_nor_unreadable_state_is_skipped() {
         ("processor", "read"),
         ("function", "read away"),
     ];
+
     for (topic, text) in cases {
         let mut driver = skipping(|builder| {
             let read = |topic| builder.stream(topic, Consumed::with(Str, Str));
@@ -143,15 +149,18 @@ fn neither_an_outage_nor_unreadable_state_is_skipped() {
             );
             read("sink").to("out", Produced::with(Str, Fussy));
             read("function").try_map_values(|_, text| Fussy::check(text, "read"));
+
             let grouped = read("store").group_by_key(Grouped::with(Str, Str));
             grouped.reduce(
                 |_, last| last.clone(),
                 Materialized::named("last").values(Fussy),
             );
+
             let store = Store::new("own", Str, Fussy);
             builder.add_store(&store);
             read("processor").process(&["own"], move || Careless(store.clone()));
         });
+
         let error = (0..2)
             .try_for_each(|_| driver.input(topic, Str, Str).send("k", text, 0))
             .expect_err(topic);
@@ -227,6 +236,7 @@ async fn a_skipped_value_of_a_global_table_leaves_the_one_before_and_is_counted_
     for topic in ["prices", "orders", "out"] {
         place.create(topic, 1).await;
     }
+
     place
         .send(
             "prices",
@@ -239,6 +249,7 @@ async fn a_skipped_value_of_a_global_table_leaves_the_one_before_and_is_counted_
             (0..100).map(|order| (order.to_string(), "tea".to_owned())),
         )
         .await;
+
     let config = Config {
         errors: ErrorPolicy::always(Decision::Skip),
         ..place.config("app")
@@ -277,6 +288,7 @@ fn a_dead_letter_from_behind_a_cache_has_its_input_record() {
                 .to_stream()
                 .for_each(|_, count| assert!(*count < 2)),
         }
+
         let mut rig = Rig::with(
             &builder.build().unwrap(),
             true,
@@ -285,11 +297,13 @@ fn a_dead_letter_from_behind_a_cache_has_its_input_record() {
         for (key, value, time) in [("a", "first", 5), ("a", "second", 6), ("b", "other", 7)] {
             rig.offer("in", key, Some(value), time);
         }
+
         rig.finish();
         assert_eq!(
             rig.records("dead"),
             [("a".to_owned(), Some("second".to_owned()))]
         );
+
         let letter = rig
             .written
             .iter()
@@ -322,6 +336,7 @@ fn a_record_that_has_waited_fails_alone() {
     read("a")
         .left_join_stream(&read("b"), JoinWindows::of(SECOND), joined, check)
         .to("out", Produced::with(Str, Str));
+
     let table = builder.table(
         "t",
         Consumed::with(Str, Str),
@@ -330,6 +345,7 @@ fn a_record_that_has_waited_fails_alone() {
     read("c")
         .left_join(&table, Joined::new().name("table").grace(SECOND), check)
         .to("out", Produced::with(Str, Str));
+
     let topology = builder.build().unwrap();
     for topic in ["a", "c"] {
         let mut driver = TestDriver::with_errors(
@@ -348,6 +364,7 @@ fn a_record_that_has_waited_fails_alone() {
                 .send("k", value, time)
                 .unwrap();
         }
+
         assert_eq!(
             driver.output("dead", Str, Str).values().unwrap(),
             ["bad"],
@@ -370,6 +387,7 @@ fn a_dead_letter_of_a_final_result_has_the_key_and_the_aggregate() {
     let windows = grouped.windowed_by(Tumbling::of(SECOND)).emit_on_close();
     let all = windows.reduce(|all, value| all + value, Materialized::named("all"));
     all.to_stream().for_each(|_, _| panic!("a test"));
+
     // With the default interval, final results are put off until the commit.
     let errors = ErrorPolicy::always(Decision::DeadLetter("dead".into()));
     let options = TaskOptions {
@@ -380,6 +398,7 @@ fn a_dead_letter_of_a_final_result_has_the_key_and_the_aggregate() {
     for (key, value, time) in [("k", "a", 1), ("k", "b", 2), ("other", "c", 5_000)] {
         driver.input("in", Str, Str).send(key, value, time).unwrap();
     }
+
     let dead = driver.output("dead", Str, Str).records().unwrap().remove(0);
     assert_eq!(
         (dead.key.as_deref(), dead.value.as_deref(), dead.timestamp),

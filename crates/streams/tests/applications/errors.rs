@@ -108,6 +108,7 @@ async fn a_function_that_panics_stops_the_application_and_names_the_record() {
         .stream("in", Consumed::with(Str, Str))
         .map_values(|_, text| text.parse::<u32>().expect("a number").to_string())
         .to("out", Produced::with(Str, Str));
+
     let topology = builder.build().unwrap();
     place
         .send(
@@ -115,6 +116,7 @@ async fn a_function_that_panics_stops_the_application_and_names_the_record() {
             ["1", "two"].map(|text| ("a".to_owned(), text.to_owned())),
         )
         .await;
+
     // The second start fails at the same record.
     for _ in 0..2 {
         let application = crate::start(&topology, place.config("app"), &[]).await;
@@ -128,6 +130,7 @@ async fn a_function_that_panics_stops_the_application_and_names_the_record() {
         assert_eq!(place, "in-0 at offset 1");
         assert!(source.to_string().contains("a number"), "{source}");
     }
+
     let errors = ErrorPolicy::always(Decision::Skip);
     let going_on = crate::start(
         &topology,

@@ -158,6 +158,7 @@ pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
         .init_transactions()
         .await
         .unwrap();
+
     for (price, commits) in [("3", true), ("999", false)] {
         let transaction = producer.begin().await.unwrap();
         let record = Record {
@@ -180,10 +181,12 @@ pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
         }
         .unwrap();
     }
+
     // A commit returns before its marker is written, and the instance fills the table only up to the last stable offset.
     place
         .read_until("prices", |prices| !prices.is_empty())
         .await;
+
     let builder = StreamsBuilder::new();
     let prices = builder.global_table(
         &place.name("prices"),
@@ -198,6 +201,7 @@ pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
             |_, _, price| price.clone(),
         )
         .to(&place.name("out"), Produced::with(Str, Str));
+
     let config = Config {
         guarantee: Guarantee::ExactlyOnce,
         ..place.config("app")
@@ -206,6 +210,7 @@ pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
     place
         .send("in", [("order".to_owned(), "tea".to_owned())])
         .await;
+
     let joined = place.read_until("out", |records| !records.is_empty()).await;
     assert_eq!(last(&joined, "order"), Some("3"));
     application.stop().await.unwrap();

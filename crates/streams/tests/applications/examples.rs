@@ -29,6 +29,7 @@ fn words_are_counted() {
         .input("lines", Raw, Str)
         .send("", "To be, or not to be!", 0)
         .unwrap();
+
     let counts = driver.output("counts", Str, Str).pairs().unwrap();
     let expected = [
         ("to", "1"),
@@ -65,6 +66,7 @@ fn a_card_that_pays_too_much_is_an_alert() {
             )
             .unwrap();
     }
+
     let alerts = driver
         .output("alerts", Str, Json::<fraud::Alert>::new())
         .pairs()
@@ -102,6 +104,7 @@ fn orders_get_the_name_that_is_known() {
         .input("orders", Raw, Json::<enrichment::Order>::new())
         .send("", order("8"), 2)
         .unwrap();
+
     let orders = driver.output(
         "orders-with-names",
         Str,
@@ -120,6 +123,7 @@ fn a_visit_ends_after_half_an_hour_of_silence() {
             .send(user, "", minute * MINUTE)
             .unwrap();
     }
+
     let visits = driver.output("visits", Str, Str).pairs().unwrap();
     let expected = [
         ("ada", "2 clicks in 20 minutes"),

@@ -48,6 +48,7 @@ impl Flow {
                     .find(|record| expected.binary_search(record).is_err());
                 assert!(wrong.is_none(), "{wrong:?} is wrong");
             }
+
             let missing: Vec<_> = expected
                 .iter()
                 .filter(|record| !found.contains(record))

@@ -35,6 +35,7 @@ impl Group {
                 .map(|(key, _, value)| (*key, *value))
                 .collect();
         }
+
         let changes = settings
             .iter()
             .map(|(_, key, value)| ConfigChange::Set((*key).into(), (*value).into()));
@@ -57,6 +58,7 @@ impl Group {
                 .map(|member| member.member_id)
                 .collect();
         }
+
         let group = self
             .admin
             .describe_streams_groups(slice::from_ref(&self.id), Default::default())

@@ -49,6 +49,7 @@ async fn no_record_is_too_late_because_another_partition_was_read_faster() {
             place.producer.send(record).await.unwrap();
         }
     }
+
     place.producer.flush().await.unwrap();
     let application = start(&per_hour(&place), place.config("app"), &[]).await;
     let expected = HOURS * RECORDS.iter().sum::<i64>();

@@ -81,6 +81,7 @@ async fn runs_until_its_input_ends() {
         state: State::new(Disk::open(folder, 16 << 20).unwrap()),
         ..Config::new(application, address).unwrap()
     };
+
     let topics = ["left", "right", "out"].map(|topic| format!("{application}-{topic}"));
     let topology = (flow.topology)(topics.each_ref().map(String::as_str));
     let application = start(&topology, config, &[]).await;

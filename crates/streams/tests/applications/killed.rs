@@ -14,6 +14,7 @@ async fn nothing_is_lost_when_instances_are_killed() {
     for topic in ["counts-left", "counts-out"] {
         place.create(topic, 12).await;
     }
+
     let folders = [0; 3].map(|_| tempfile::tempdir().unwrap());
     let start = |number: usize| {
         Instance::start(
@@ -23,6 +24,7 @@ async fn nothing_is_lost_when_instances_are_killed() {
             folders[number % 3].path(),
         )
     };
+
     let mut instances: Vec<Instance> = (0..3).map(start).collect();
     let mut sent = 0;
     for round in 0..6 {
@@ -39,6 +41,7 @@ async fn nothing_is_lost_when_instances_are_killed() {
         drop(instances.remove(0));
         instances.push(start(round));
     }
+
     // A word may be counted twice, but never too few times.
     let expected = sent / WORDS;
     let is_enough = |records: &[(String, String)]| {

@@ -170,6 +170,7 @@ impl Place {
                 ..Default::default()
             },
         );
+
         match consumer
             .assign_topic(&self.name(topic), &[], Start::Earliest, End::Latest)
             .await

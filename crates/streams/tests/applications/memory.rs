@@ -57,6 +57,7 @@ impl Case {
             "x".repeat(self.value_bytes)
         };
         let store = Materialized::named("large").values(Str);
+
         if self.has_windows {
             let hours = grouped.windowed_by(Tumbling::of(Duration::from_secs(3600)));
             hours.aggregate(
@@ -117,10 +118,12 @@ async fn state_ten_times_the_budget_stays_within_it() {
             (0..case.keys()).map(|key| (key.to_string(), String::new())),
         )
         .await;
+
     let [first, second, third] = [0; 3].map(|_| tempfile::tempdir().unwrap());
     run_child(&place, "process", first.path()).await;
     run_child(&place, "restore", second.path()).await;
     drop(second);
+
     let active = case.start(&place.address, first.path()).await;
     active.running().await;
     run_child(&place, "standby", third.path()).await;
@@ -134,6 +137,7 @@ async fn an_instance() {
     let [role, address, folder] = given.lines().collect::<Vec<_>>()[..] else {
         panic!("{given}")
     };
+
     let case = Case::from_environment();
     let application = case.start(address, Path::new(folder)).await;
     if role == "process" {
@@ -158,6 +162,7 @@ async fn an_instance() {
         }
         assert_eq!(keys, case.keys());
     }
+
     application.stop().await.unwrap();
     // The program's code is not counted: in a test build it has tens of MiB, and the kernel can drop it at any time.
     let peak = status_bytes("VmHWM:") - status_bytes("RssFile:");

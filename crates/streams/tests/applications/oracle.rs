@@ -24,6 +24,7 @@ fn every_topic_gets_the_records_that_java_writes() {
     let cases = fs::read_to_string(&path).expect("the recorded answers");
     let mut differences = Vec::new();
     let mut count = 0;
+
     for line in cases.lines().filter(|line| !line.trim().is_empty()) {
         let case: Value = serde_json::from_str(line).expect("a case is a JSON object");
         count += 1;
@@ -32,6 +33,7 @@ fn every_topic_gets_the_records_that_java_writes() {
             differences.push(format!("{}: {difference}", case["id"]));
         }
     }
+
     println!("{count} cases, {} differences", differences.len());
     assert!(count > 0, "{path} has no cases");
     assert!(
@@ -51,6 +53,7 @@ fn compare(case: &Value) -> Result<(), String> {
     {
         return Err(format!("described as\n{described}instead of\n{expected}"));
     }
+
     let options = TaskOptions {
         caches: case["cache"].as_bool().unwrap_or_default(),
         emit_interval: Duration::ZERO,
@@ -61,6 +64,7 @@ fn compare(case: &Value) -> Result<(), String> {
     let steps = case["steps"].as_array().ok_or("Java has no answer")?;
     let mut forgotten = Forgotten::new(&statements);
     let mut sessions = merged::Sessions::new(&statements).filter(|_| case["cache"] == true);
+
     for (index, (input, expected)) in case["input"]
         .as_array()
         .into_iter()
@@ -75,11 +79,13 @@ fn compare(case: &Value) -> Result<(), String> {
                 .take(&mut found, expected)
                 .map_err(|error| format!("step {index}, {input}: {error}"))?;
         }
+
         if let Some(sessions) = &mut sessions {
             sessions
                 .take(&mut found, expected)
                 .map_err(|error| format!("step {index}, {input}: {error}"))?;
         }
+
         if found != *expected {
             return Err(format!(
                 "step {index}, {input}\n  {statements:?}\n  found    {found}\n  expected {expected}"
@@ -102,6 +108,7 @@ fn feed(driver: &mut TestDriver, input: &Value) -> Result<(), mainstem_streams::
     if topic == "wall" {
         return driver.advance(Duration::from_millis(input[1].as_u64().unwrap_or_default()));
     }
+
     let text = |value: &Value| {
         value
             .as_str()
@@ -180,6 +187,7 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
             .as_str()
             .map(|text| Bytes::copy_from_slice(text.as_bytes()))
     };
+
     for input in case["input"].as_array().into_iter().flatten() {
         let topic = input[0].as_str().unwrap_or_default();
         let key = text(&input[1]);
@@ -196,6 +204,7 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
             .or_default()
             .push(record);
     }
+
     let mut written: BTreeMap<Arc<str>, Vec<OutputRecord>> = BTreeMap::new();
     while !offered.is_empty() {
         for (at, records) in std::mem::take(&mut offered) {
@@ -203,12 +212,14 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
                 task.offer(&at, records).expect("a topic of the task");
             }
         }
+
         let mut records = Vec::new();
         while task.step(0, limit, &mut records).expect("a step") == Step::Again {}
         let mut commit = task.prepare_commit().expect("a commit");
         records.append(&mut commit.records);
         task.committed(commit, &BTreeMap::new())
             .expect("a state in memory");
+
         for record in records {
             let OutputRecord {
                 topic,
@@ -218,6 +229,7 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
                 headers,
                 ..
             } = record.clone();
+
             let again = InputRecord {
                 offset: 0,
                 timestamp,

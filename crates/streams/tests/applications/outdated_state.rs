@@ -54,6 +54,7 @@ async fn count(place: &Place, timestamp: i64, words: &[&str]) -> Vec<String> {
             .collect::<Vec<_>>(),
     )
     .await;
+
     let out = place
         .read_until("out", |out| out.len() >= before + words.len())
         .await;
@@ -134,6 +135,7 @@ async fn a_folder_from_before_a_reset_is_rebuilt() {
         assert_eq!(count(&place, now, &["a", "a", "a"]).await, ["3"; 3]);
         application.stop().await.unwrap();
         reset(&admin).await;
+
         let new = tempfile::tempdir().unwrap();
         let application = start(&place, &topology, new.path()).await;
         assert_eq!(
@@ -141,6 +143,7 @@ async fn a_folder_from_before_a_reset_is_rebuilt() {
             "1"
         );
         application.stop().await.unwrap();
+
         let application = start(&place, &topology, old.path()).await;
         assert_eq!(
             count(&place, now - 60_000, &["a", "b", "c"]).await,
@@ -224,6 +227,7 @@ async fn a_folder_without_topic_ids_goes_on_if_it_agrees_with_its_changelog() {
         )
         .await;
         write_earlier_folder(folder.path(), stored, now);
+
         for (expected, expected_restored) in [("6", expected_restored), ("7", 0)] {
             let application = start(
                 &place,
@@ -245,6 +249,7 @@ async fn a_store_that_may_have_missed_deletions_is_rebuilt() {
     let application = start(&place, &topology, folder.path()).await;
     count(&place, testkit::now_ms(), &["a", "b"]).await;
     application.stop().await.unwrap();
+
     let changes = [
         ("delete.retention.ms", "0"),
         ("min.compaction.lag.ms", "3600000"),
@@ -267,6 +272,7 @@ async fn a_store_that_may_have_missed_deletions_is_rebuilt() {
         &[("c", Some(&1_i64.to_be_bytes()))],
     )
     .await;
+
     let application = start(&place, &topology, folder.path()).await;
     assert_eq!(count(&place, testkit::now_ms(), &["a"]).await, ["2"]);
     assert_eq!(restored(&application), 3, "the whole changelog");
@@ -343,6 +349,7 @@ async fn a_global_table_reads_new_partitions_and_fails_when_its_topic_is_deleted
         .await
         .only()
         .unwrap();
+
     while place
         .cluster
         .fresh_topic("prices", client::OnUnknownTopic::Fail)
@@ -352,6 +359,7 @@ async fn a_global_table_reads_new_partitions_and_fails_when_its_topic_is_deleted
         .len()
         < 2
     {}
+
     let record = Record {
         topic: "prices",
         partition: Some(1),
@@ -360,6 +368,7 @@ async fn a_global_table_reads_new_partitions_and_fails_when_its_topic_is_deleted
         ..Record::default()
     };
     place.producer.send(record).await.unwrap();
+
     let began = Instant::now();
     while count(&place, testkit::now_ms(), &["tea"]).await != ["3"] {
         assert!(
@@ -367,6 +376,7 @@ async fn a_global_table_reads_new_partitions_and_fails_when_its_topic_is_deleted
             "the new partition is not read"
         );
     }
+
     admin.delete_topic("prices").await.unwrap();
     let error = application
         .run_until(tokio::time::sleep(crate::LIMIT))
@@ -393,6 +403,7 @@ async fn keys_of_any_length_are_counted_on_disk() {
         )
         .await;
         assert_eq!(found, vec![expected.to_string(); 3]);
+
         let store = application.store("counts", Str, I64).unwrap();
         wait_for("the commit", || {
             (store.get(&keys[2]).ok()? == Some(expected)).then_some(())
@@ -415,6 +426,7 @@ async fn an_unreadable_record_of_a_global_table_becomes_one_dead_letter() {
         &[("tea", Some(&3_i64.to_be_bytes())), ("tea", Some(b"free"))],
     )
     .await;
+
     let builder = StreamsBuilder::new();
     let prices = builder.global_table(
         "prices",
@@ -429,6 +441,7 @@ async fn an_unreadable_record_of_a_global_table_becomes_one_dead_letter() {
             |_, _, price| price.to_string(),
         )
         .to("out", Produced::with(Str, Str));
+
     let topology = builder.build().unwrap();
     for _ in 0..2 {
         let errors = ErrorPolicy::always(Decision::DeadLetter("dead".into()));
@@ -441,6 +454,7 @@ async fn an_unreadable_record_of_a_global_table_becomes_one_dead_letter() {
         assert_eq!(count(&place, testkit::now_ms(), &["tea"]).await, ["3"]);
         application.stop().await.unwrap();
     }
+
     let dead = [(TopicPartition::new("dead", 0), OffsetSpec::Latest)].into();
     let end = Admin::new(&place.cluster)
         .list_offsets(&dead, IsolationLevel::ReadUncommitted)

@@ -58,6 +58,7 @@ async fn a_processor_reads_the_values_of_tables() {
     for topic in ["in", "plain", "versioned", "global", "out"] {
         place.create(topic, 1).await;
     }
+
     for topic in ["plain", "versioned", "global"] {
         place
             .send(
@@ -66,6 +67,7 @@ async fn a_processor_reads_the_values_of_tables() {
             )
             .await;
     }
+
     let builder = StreamsBuilder::new();
     builder.table(
         "plain",
@@ -82,6 +84,7 @@ async fn a_processor_reads_the_values_of_tables() {
         Consumed::with(Str, Str),
         Materialized::named("global"),
     );
+
     let topology = scripted(builder, &["plain", "versioned"], |context, key| {
         let mut found = Vec::new();
         for name in ["plain", "versioned", "global"] {
@@ -97,10 +100,12 @@ async fn a_processor_reads_the_values_of_tables() {
         }
         Ok(found.join(" "))
     });
+
     // The question must be later than the rows.
     let sent = testkit::now_ms();
     crate::wait_for("a later time", || (testkit::now_ms() > sent).then_some(())).await;
     place.send("in", [("ann".to_owned(), String::new())]).await;
+
     let application = crate::start(&topology, place.config("app"), &[]).await;
     let records = place.read_until("out", |records| !records.is_empty()).await;
     assert_eq!(records[0].1, ["Oslo"; 5].join(" "));
@@ -116,6 +121,7 @@ fn a_store_of_another_kind_is_an_error() {
     grouped
         .windowed_by(Tumbling::of(MINUTE))
         .count(Materialized::named("counts"));
+
     let topology = scripted(builder, &["counts"], |context, key| {
         Ok(match key.as_str() {
             "ann" => format!(
@@ -125,6 +131,7 @@ fn a_store_of_another_kind_is_an_error() {
             _ => format!("{:?}", Store::new("counts", Str, I64).get(context, &key)?),
         })
     });
+
     let mut rig = Rig::new(&topology);
     rig.send("clicks", "ann", Some(""));
     rig.send("in", "ann", None);
@@ -152,6 +159,7 @@ fn ranges_see_committed_and_uncommitted_entries_and_allow_deletions() {
             "prefix" => store.prefix("012"),
             _ => store.entries(),
         };
+
         let mut found = Vec::new();
         while let Some((key, number)) = entries.next(context)? {
             if step == "delete" && number > 1 {
@@ -167,6 +175,7 @@ fn ranges_see_committed_and_uncommitted_entries_and_allow_deletions() {
     for step in ["odd", "range", "back", "prefix", "delete", "all"] {
         rig.send("in", step, None);
     }
+
     let prefixed = format!("{:?}", Vec::from_iter(120..130));
     assert_eq!(
         rig.values("out")[2..],
@@ -187,6 +196,7 @@ fn window_and_session_stores_find_times_and_forget_old_ones() {
     let sessions = SessionStore::new("s", Str, I64, MINUTE);
     builder.add_window_store(&windows);
     builder.add_session_store(&sessions);
+
     let mut rig = Rig::new(&scripted(builder, &["w", "s"], move |context, time| {
         let key = "k".to_owned();
         let time = time.parse::<i64>()?;
@@ -200,6 +210,7 @@ fn window_and_session_stores_find_times_and_forget_old_ones() {
             },
             Some(&time),
         )?;
+
         let near = windows
             .windows_of(&key, time - 10..=time)
             .to_vec(context)?
@@ -214,12 +225,14 @@ fn window_and_session_stores_find_times_and_forget_old_ones() {
         );
         Ok(format!("{near} {overlapping} {all:?}"))
     }));
+
     for time in ["0", "10", "20", "600000", "30"] {
         rig.send("in", time, None);
         if time == "10" {
             rig.commit();
         }
     }
+
     assert_eq!(
         rig.values("out"),
         [
@@ -241,6 +254,7 @@ fn a_step_takes_many_records_of_a_processor_and_ends_at_its_limit() {
         Ok(context.stream_time().to_string())
     }));
     (0..100).for_each(|time| rig.offer("in", "k", None, time));
+
     let mut advance = |limit| {
         (
             rig.task.advance(0, limit, &mut rig.written).unwrap(),
@@ -252,6 +266,7 @@ fn a_step_takes_many_records_of_a_processor_and_ends_at_its_limit() {
     assert_eq!(advance(all.until(Instant::now())), (Progress::Again, 99));
     assert_eq!(advance(StepLimit::records(9)), (Progress::Again, 90));
     assert_eq!(advance(all.up_to(49)), (Progress::Again, 50));
+
     let mut small = all;
     small.result_bytes = Some(1);
     assert_eq!(advance(small), (Progress::Again, 49));
@@ -281,6 +296,7 @@ async fn a_flush_ends_at_its_deadline_and_an_interrupt_before_the_next_call() {
                 Ordering::Relaxed,
             );
         });
+
     let mut rig = Rig::new(&builder.build().unwrap());
     rig.task.attach(
         TaskHost::new(tokio::runtime::Handle::current(), Arc::default()).interrupt(interrupt),
@@ -294,6 +310,7 @@ async fn a_flush_ends_at_its_deadline_and_an_interrupt_before_the_next_call() {
             Progress::Again
         );
     }
+
     assert_eq!(calls.load(Ordering::Relaxed), 1);
     assert!(rig.task.drain(0, None, &mut rig.written).is_err());
     assert_eq!(calls.load(Ordering::Relaxed), 5);
@@ -357,6 +374,7 @@ fn a_pattern_matches_whole_names_and_none_of_the_applications_own() {
         builder.stream("named", Consumed::with(Str, Str));
         builder.build()
     };
+
     let topics = ["a", "ab", "ba", "__a", "app-counts-changelog", "named"].map(Arc::<str>::from);
     let sources = |pattern| {
         Ok::<_, Error>(
@@ -412,14 +430,17 @@ fn cogrouped_streams_share_their_windows() {
                 store,
             ),
         };
+
         let rows = table
             .to_stream()
             .flat_map(|key, all| Some((String::new(), format!("{} {all}", key?.window.start))));
         rows.to("out", Produced::with(Str, Str));
+
         let mut rig = Rig::new(&builder.build().unwrap());
         for (topic, value, time) in [("x", "a", 1_000), ("y", "b", 2_000), ("x", "c", 100_000)] {
             rig.offer(topic, "k", Some(value), time);
         }
+
         rig.finish();
         let mut found = rig.values("out");
         found.sort_by_key(|row| row.split(' ').next().unwrap().parse::<i64>().unwrap());

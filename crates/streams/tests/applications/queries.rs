@@ -41,6 +41,7 @@ fn topology() -> Topology {
         Consumed::with(Str, Str),
         Materialized::named("everywhere"),
     );
+
     let events = builder.stream("in", Consumed::with(Str, Str));
     let grouped = events.group_by_key(Grouped::with(Str, Str));
     let minute = Duration::from_secs(60);
@@ -52,6 +53,7 @@ fn topology() -> Topology {
         .windowed_by(SessionWindows::of(minute).grace(DAY))
         .count(Materialized::named("sessions"));
     events.to_table(Materialized::named("versions").versioned(DAY));
+
     let by_value = Store::new("by-value", Str, Str);
     builder.add_store(&by_value);
     events.process(&["by-value"], move || ByValue(by_value.clone()));
@@ -80,12 +82,14 @@ async fn start(config: Config, standbys: &str) -> Instance {
         .queries()
         .with_timeout(LIMIT)
         .with_secret("shared");
+
     // The tests with standbys also cover TLS.
     if standbys != "0" {
         queries = queries
             .with_tls(shared_certificate(), client::tls::ClientAuth::Required)
             .unwrap();
     }
+
     Instance {
         server: queries.serve_on(listener).unwrap(),
         application,
@@ -148,6 +152,7 @@ async fn send(place: &Place, times: &[i64]) -> i64 {
             .await
             .unwrap();
     }
+
     place.producer.flush().await.unwrap();
     zero
 }
@@ -203,6 +208,7 @@ async fn each_instance_answers_for_every_kind_of_store() {
             KEYS.map(|key| (key.to_owned(), key.to_uppercase())),
         )
         .await;
+
     let zero = send(&place, &[0, 10, 5 * MINUTE]).await;
     let key = |key: &str| key.to_owned();
     for Instance {
@@ -334,11 +340,13 @@ async fn a_scan_goes_on_when_its_partitions_move() {
     place
         .send("in", keys.iter().map(|key| (key.clone(), "x".to_owned())))
         .await;
+
     let counts = one.queries.store("counts", Str, I64).unwrap();
     until(keys.len(), async || {
         counts.all().take(usize::MAX).await.unwrap().len()
     })
     .await;
+
     let mut scan = counts.all();
     assert!(scan.next().await.unwrap().unwrap().key == keys[0]);
     two.application.stop().await.unwrap();
@@ -405,6 +413,7 @@ async fn a_query_that_cannot_work_says_why() {
     let a = "a".to_owned();
     let counts = queries.store("counts", Str, I64).unwrap();
     until(all_counts(1), async || show(counts.all(), 0).await).await;
+
     let other_secret = queries
         .clone()
         .with_secret("another")
@@ -452,6 +461,7 @@ async fn a_query_that_cannot_work_says_why() {
             "{error}"
         );
     }
+
     let handle = one.application.handle();
     handle.stop().await.unwrap();
     assert!(matches!(counts.get(&a).await, Err(QueryError::Stopped)));

@@ -39,6 +39,7 @@ async fn random_topologies_give_the_results_of_a_batch() {
         }
         return;
     }
+
     let seeds = number("MAINSTEM_TEST_SEED").map_or(SEEDS_OF_CI.to_vec(), |seed| vec![seed]);
     // A seed mostly waits for its group, so several run at once.
     let every_third = async |first| {
@@ -103,6 +104,7 @@ async fn check(seed: u64) {
         if random.chance(3) && mode.keeps_histories_in_order() {
             instances.push(start(&place, &program.topology, folders[1].path(), mode, random).await);
         }
+
         // Otherwise the instances stop with a backlog.
         if index + 1 == inputs.rounds.len() || !round.live.is_empty() {
             wait_until_idle(&place, &program, &instances).await;
@@ -111,6 +113,7 @@ async fn check(seed: u64) {
         } else {
             tokio::time::sleep(Duration::from_millis(random.below(300))).await;
         }
+
         for instance in instances {
             instance.stop().await.unwrap();
         }
@@ -147,12 +150,14 @@ async fn start(
         buffered_records: random.pick(&[3, 50, 1000]),
         ..place.config(APPLICATION)
     };
+
     let threads = config.threads;
     let caches = config.caches;
     let commits = config.commit_interval;
     println!(
         "  start: {threads} threads, caches {caches}, commits {commits:?}, on disk {is_on_disk}"
     );
+
     let standbys = [(
         "num.standby.replicas",
         "streams.num.standby.replicas",
@@ -210,6 +215,7 @@ async fn wait_until_idle(place: &Place, program: &Program, instances: &[Applicat
                     .iter()
                     .map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
             });
+
         let specs = partitions.map(|at| (at, OffsetSpec::Latest)).collect();
         let ends: Vec<_> = admin
             .list_offsets(&specs, IsolationLevel::ReadUncommitted)
@@ -224,6 +230,7 @@ async fn wait_until_idle(place: &Place, program: &Program, instances: &[Applicat
         if behind.is_empty() && has_no_open_transaction(&admin).await {
             return;
         }
+
         let statuses: Vec<_> = instances.iter().map(Application::status).collect();
         assert!(
             began.elapsed() < LIMIT,

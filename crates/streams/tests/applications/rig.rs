@@ -84,6 +84,7 @@ impl Rig {
                 self.written.push(record);
                 continue;
             }
+
             let OutputRecord {
                 topic,
                 timestamp,
@@ -92,6 +93,7 @@ impl Rig {
                 headers,
                 ..
             } = record;
+
             let record = InputRecord {
                 offset: 0,
                 timestamp,

@@ -57,6 +57,7 @@ fn records_have_confluents_wire_format() {
             .serialize(topic, &order)
             .unwrap_err();
         assert!(unregistered.is::<Unavailable>(), "{unregistered}");
+
         let bytes = serde.serialize(topic, &order).unwrap();
         assert_eq!(bytes, expected);
         assert_eq!(serde.deserialize(topic, &bytes).unwrap(), order);
@@ -64,6 +65,7 @@ fn records_have_confluents_wire_format() {
             registry.latest(format).serialize(topic, &order).unwrap(),
             expected
         );
+
         let other_subject = registry
             .latest(format)
             .for_keys()
@@ -99,6 +101,7 @@ fn an_older_record_is_resolved_against_the_schema_of_the_serde() {
             item: b"tea".into(),
         },
     );
+
     let order: Order = registry
         .avro(&newer)
         .unwrap()
@@ -126,10 +129,12 @@ fn a_header_may_name_the_schema_and_is_not_passed_on() {
             },
         )
         .unwrap();
+
     let builder = StreamsBuilder::new();
     builder
         .stream("orders", Consumed::with(Str, serde.clone()))
         .to("copies", Produced::with(Str, serde));
+
     let mut driver = mainstem_streams::TestDriver::new(&builder.build().unwrap()).unwrap();
     let mut record = mainstem_streams::InputRecord {
         value: Some(TEA[5..].into()),
@@ -141,6 +146,7 @@ fn a_header_may_name_the_schema_and_is_not_passed_on() {
     );
     record.headers.push("trace", "7");
     driver.send("orders", &record).unwrap();
+
     let copies = driver.take("copies");
     assert_eq!(copies[0].value.as_deref(), Some(TEA));
     assert_eq!(
@@ -168,10 +174,12 @@ fn a_sink_can_name_the_schema_in_a_header() {
             },
         )
         .unwrap();
+
     let builder = StreamsBuilder::new();
     builder
         .stream("orders", Consumed::with(Str, serde.clone()))
         .to("copies", Produced::with(Str, serde));
+
     let mut driver = mainstem_streams::TestDriver::new(&builder.build().unwrap()).unwrap();
     driver
         .send(
@@ -182,6 +190,7 @@ fn a_sink_can_name_the_schema_in_a_header() {
             },
         )
         .unwrap();
+
     let copies = driver.take("copies");
     assert_eq!(copies[0].value.as_deref(), Some(&TEA[5..]));
     let guid = [&[1][..], &1_u128.to_be_bytes()].concat();
@@ -221,12 +230,14 @@ fn serve(registry: Arc<Registry>) -> SchemaRegistry {
                 .lines()
                 .map_while(Result::ok)
                 .find(String::is_empty);
+
             let status = if registry.is_up.load(Ordering::SeqCst) {
                 "200 OK"
             } else {
                 "503 Service Unavailable"
             };
             registry.requests.fetch_add(1, Ordering::SeqCst);
+
             let body = serde_json::json!({ "schema": AVRO }).to_string();
             let _ = write!(
                 stream,

@@ -84,11 +84,13 @@ async fn the_producer_can_send_records_above_its_default_limit() {
         .create_topic(&large, Default::default())
         .await
         .unwrap();
+
     let builder = StreamsBuilder::new();
     let lines = builder.stream("lines", Consumed::with(Str, Str));
     lines
         .map_values(|_, text| text.repeat(SIZE))
         .to("large", Produced::with(Str, Str));
+
     let pairs = [
         ("producer.max.request.size", "2000000"),
         ("producer.client.id", "writer"),

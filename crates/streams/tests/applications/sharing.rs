@@ -21,6 +21,7 @@ pub(crate) async fn come_and_go(place: &Place, protocol: GroupProtocol) {
     let start = || async { crate::start(&place.word_count(), config(), &[]).await };
     let first = start().await;
     place.send("lines", lines(0..500)).await;
+
     let second = start().await;
     place.send("lines", lines(500..1000)).await;
     let third = start().await;
@@ -31,10 +32,12 @@ pub(crate) async fn come_and_go(place: &Place, protocol: GroupProtocol) {
         })
         .await;
     }
+
     place.send("lines", lines(1000..1500)).await;
     first.stop().await.unwrap();
     place.send("lines", lines(1500..2000)).await;
     second.stop().await.unwrap();
+
     let counts = place
         .read_until("counts", |counts| last(counts, "all") == Some("2000"))
         .await;
@@ -45,6 +48,7 @@ pub(crate) async fn come_and_go(place: &Place, protocol: GroupProtocol) {
             })
             .await;
     }
+
     // Nobody has died, so nothing was counted twice: no count is too large.
     assert!(
         counts
@@ -81,8 +85,10 @@ async fn an_instance_tells_what_it_has_counted_and_who_has_the_rest() {
         .await;
     one.running().await;
     other.running().await;
+
     let word = "all".to_owned();
     let ask = |application: &Application| application.store("words", Str, I64).unwrap().get(&word);
+
     // The state follows the results.
     let host = wait_for("the count and who has it", || {
         match (ask(&one), ask(&other)) {
@@ -91,6 +97,7 @@ async fn an_instance_tells_what_it_has_counted_and_who_has_the_rest() {
             _ => None,
         }
     });
+
     let host = host.await;
     assert!(["one:1", "other:2"].contains(&host.to_string().as_str()));
     wait_for("both hosts", || (one.hosts().len() == 2).then_some(())).await;
@@ -101,6 +108,7 @@ async fn an_instance_tells_what_it_has_counted_and_who_has_the_rest() {
             .entries()
             .unwrap()
     };
+
     let has_all = || (entries(&one).len() + entries(&other).len() == 11).then_some(());
     wait_for("all words", has_all).await;
     assert!(

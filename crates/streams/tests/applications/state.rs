@@ -22,6 +22,7 @@ async fn state_on_disk_goes_on_and_lost_state_is_restored() {
             ..place.config("app")
         }
     };
+
     let mut expected = 0;
     // Where the state is, and whether it must be read from the changelogs.
     for (is_on_disk, restores) in [(true, false), (true, false), (false, true)] {
@@ -38,6 +39,7 @@ async fn state_on_disk_goes_on_and_lost_state_is_restored() {
             )
             .await;
         expected += 50;
+
         let count = expected.to_string();
         place
             .read_until("counts", |counts| {

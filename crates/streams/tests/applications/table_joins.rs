@@ -86,6 +86,7 @@ impl Generator {
         let kind = self.dice.below(7);
         let is_stored = self.dice.below(2) == 0;
         let store = self.store();
+
         if kind == 0 {
             let keep = |_: &String, value: &String| !value.contains('0');
             rows.retain(|key, value| keep(key, value));
@@ -98,6 +99,7 @@ impl Generator {
                 rows,
             );
         }
+
         if kind == 1 {
             let map = |_: &String, value: &String| value.replace('1', "0");
             rows.iter_mut()
@@ -111,6 +113,7 @@ impl Generator {
                 rows,
             );
         }
+
         let other_depth = self.dice.below(depth);
         let (right, others) = self.table(other_depth);
         let inner = |left: &String, right: &String| pair(Some(left), Some(right));
@@ -136,6 +139,7 @@ impl Generator {
                 }
             }
         };
+
         let row = |key: &String| {
             let this = rows.get(key);
             let other = if kind < 5 {
@@ -177,6 +181,7 @@ fn check(seed: u64) {
             )
         })
         .collect();
+
     let builder = StreamsBuilder::new();
     let mut inputs = Vec::new();
     for (index, topic) in TOPICS.into_iter().enumerate() {
@@ -195,6 +200,7 @@ fn check(seed: u64) {
             rows.collect(),
         ));
     }
+
     let depth = 1 + dice.below(3);
     let is_counted = dice.below(2) == 0;
     let caches = dice.below(5) > 0;
@@ -208,6 +214,7 @@ fn check(seed: u64) {
     if is_counted {
         count_values(&result);
     }
+
     let topology = builder.build().unwrap();
     let mut rig = Rig::with(&topology, caches, Default::default());
     for (topic, key, value) in changes {
@@ -219,6 +226,7 @@ fn check(seed: u64) {
             rig.commit();
         }
     }
+
     rig.finish();
     assert_eq!(rig.table("out"), expected, "seed {seed}\n{topology:?}");
     if is_counted {
@@ -264,12 +272,14 @@ fn changes_of_both_sides_between_two_commits_give_one_result() {
         );
         write(&left.outer_join(&right, pair), "outer");
     }));
+
     for value in [Some("1"), Some("2"), None] {
         rig.send("l", "k", Some("0"));
         rig.send("r", "k", value);
         rig.send("l", "k", value);
         rig.commit();
     }
+
     for topic in ["inner", "left", "outer"] {
         assert_eq!(rig.values(topic), ["(1 1)", "(2 2)", "-"], "{topic}");
     }
@@ -287,11 +297,13 @@ fn a_self_join_gives_one_result_for_each_change() {
             );
             write(&rows.outer_join(&rows, pair), "outer");
         });
+
         let mut rig = Rig::with(&joins, caches, Default::default());
         for value in [Some("1"), Some("2"), None] {
             rig.send("in", "k", value);
             rig.commit();
         }
+
         assert_eq!(rig.values("inner"), ["(1 11)", "(2 22)", "-"]);
         assert_eq!(rig.values("outer"), ["(1 1)", "(2 2)", "-"]);
     }
@@ -340,6 +352,7 @@ fn a_subscription_and_a_change_of_its_partner_give_one_result() {
             "out",
         );
     });
+
     let mut rig = Rig::new(&joins);
     rig.send("tracks", "t", Some("a1"));
     rig.commit();
@@ -355,6 +368,7 @@ async fn a_row_that_loses_its_partner_and_changes_again_at_once_is_deleted() {
     for topic in ["tracks", "albums", "out"] {
         place.create(topic, 2).await;
     }
+
     let rows = |rows: &[(&str, &str)]| {
         Vec::from_iter(
             rows.iter()
@@ -365,6 +379,7 @@ async fn a_row_that_loses_its_partner_and_changes_again_at_once_is_deleted() {
     place
         .send("tracks", rows(&[("no key", "a1"), ("no album", "a1")]))
         .await;
+
     let topology = tracks_with_albums(Materialized::named("tracks").without_cache());
     let application = start(&topology, place.config("app"), &[]).await;
     let all_are = |value: &'static str| {
@@ -396,6 +411,7 @@ async fn an_aggregate_over_a_join_of_existing_rows_counts_each_once() {
     for topic in ["shops", "stock", "counts"] {
         place.create(topic, 2).await;
     }
+
     place
         .send(
             "shops",
@@ -408,6 +424,7 @@ async fn an_aggregate_over_a_join_of_existing_rows_counts_each_once() {
             (0..20).map(|shop| (shop.to_string(), "4".to_owned())),
         )
         .await;
+
     let topology = topology(|builder| {
         count_values(
             &read(builder, "shops").join(&read(builder, "stock"), |town, stock| {
@@ -415,6 +432,7 @@ async fn an_aggregate_over_a_join_of_existing_rows_counts_each_once() {
             }),
         );
     });
+
     let application = start(&topology, place.config("app"), &[]).await;
     place
         .read_until("counts", |records| last(records, "Oslo 4") == Some("20"))
@@ -425,6 +443,7 @@ async fn an_aggregate_over_a_join_of_existing_rows_counts_each_once() {
             (0..20).map(|shop| (shop.to_string(), "5".to_owned())),
         )
         .await;
+
     let expected = BTreeMap::from([("Oslo 4", "0"), ("Oslo 5", "20")]);
     place
         .read_until("counts", |records| table(records) == expected)
@@ -481,10 +500,12 @@ fn an_aggregate_over_an_aggregate_subtracts_only_what_it_has_added() {
                 }
             }
         });
+
         let mut rig = Rig::with(&counted, false, Default::default());
         for key in ["a", "b", "b", "b", "c"] {
             rig.send("in", key, Some(""));
         }
+
         rig.finish();
         // `suppress` still holds the last key.
         let ones = if kind == 1 { "1" } else { "2" };

@@ -42,6 +42,7 @@ fn a_record_that_cannot_be_read_goes_to_the_dead_letter_topic() {
     send(&mut driver, b"seven").unwrap();
     driver.input("in", Str, I64).send("a", 4, 5).unwrap();
     assert_eq!(driver.output("out", Str, I64).values().unwrap(), [8]);
+
     let dead = driver.output("dead", Raw, Str).records().unwrap();
     assert_eq!(dead.len(), 1);
     assert_eq!(dead[0].value.as_deref(), Some("seven"));
@@ -102,6 +103,7 @@ fn no_timestamp_makes_a_window_overflow() {
     grouped
         .windowed_by(SessionWindows::of(endless).grace(endless))
         .count(Materialized::named("sessions"));
+
     let mut driver = TestDriver::with_errors(
         &builder.build().unwrap(),
         ErrorPolicy::always(Decision::Skip),
@@ -209,6 +211,7 @@ fn a_missing_name_comes_with_the_call_that_gives_it() {
         Materialized::unnamed(),
         |_, city| city.clone(),
     );
+
     let Error::Topology(problems) = builder.build().unwrap_err() else {
         panic!("another error")
     };
@@ -225,6 +228,7 @@ fn a_missing_name_comes_with_the_call_that_gives_it() {
             "{call}: {problems:#?}"
         );
     }
+
     assert!(
         problems
             .last()
@@ -283,6 +287,7 @@ fn count_words(
         "the task goes on where the state is"
     );
     task.offer(&at, words(offsets.clone())).unwrap();
+
     let mut records = Vec::new();
     while task.step(0, 2, &mut records).unwrap() == Step::Again {}
     let changes = task.prepare_commit().unwrap();
@@ -298,6 +303,7 @@ fn count_words(
             )]
         );
     }
+
     let last = records
         .last()
         .and_then(|record| record.value.clone())
@@ -325,6 +331,7 @@ fn a_name_stays_with_its_kind_of_store() {
     words
         .windowed_by(SessionWindows::of(Duration::from_secs(1)))
         .count(Materialized::named("counts"));
+
     let options = TaskOptions {
         state,
         ..TaskOptions::new("app")
@@ -334,6 +341,7 @@ fn a_name_stays_with_its_kind_of_store() {
     let Error::State(reason) = error else {
         panic!("{error:?}")
     };
+
     assert!(
         reason
             .to_string()
@@ -408,6 +416,7 @@ fn keys_and_values_may_be_known_at_run_time_only() {
             "sums",
             Produced::with(Arc::clone(&keys), Arc::clone(&values)),
         );
+
     let mut driver = TestDriver::new(&builder.build().unwrap()).unwrap();
     for (cents, city) in [(5, "Oslo"), (7, "Rome"), (9, "Oslo")] {
         let row: Row = vec![cents.into(), city.into()];
@@ -416,6 +425,7 @@ fn keys_and_values_may_be_known_at_run_time_only() {
             .send(vec![], row, 0)
             .unwrap();
     }
+
     let sums = driver.output("sums", keys, values).pairs().unwrap();
     assert_eq!(
         sums.last().unwrap(),
@@ -435,6 +445,7 @@ fn closed_windows_are_sent_although_the_clock_jumps_back() {
         .to_stream()
         .flat_map(|window, count| Some((window?.key.clone(), *count)))
         .to("out", Produced::with(Str, I64));
+
     let topology = builder.build().unwrap();
     let mut task = Task::open(&topology, Part::Subtopology(0), 3, TaskOptions::new("app")).unwrap();
     let mut sent = |timestamp: i64, wall_time: i64| {

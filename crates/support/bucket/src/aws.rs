@@ -91,6 +91,7 @@ impl Config {
             Some(provider) => *provider == Provider::Anonymous,
         };
         let mut roles = Vec::new();
+
         if !has_own_login {
             roles.extend(self.role.as_ref().map(|role| role.arn.clone()));
             // Another STS would see the machine's own token.
@@ -98,6 +99,7 @@ impl Config {
                 roles.push("aws".to_owned());
             }
         }
+
         Usage {
             urls,
             roles,
@@ -126,6 +128,7 @@ impl Config {
                 self.region
             )));
         }
+
         let mut builder = AmazonS3Builder::new()
             .with_client_options(self.connection.options(name)?)
             .with_http_connector(listing::Connector)
@@ -143,6 +146,7 @@ impl Config {
                 .with_access_key_id("")
                 .with_secret_access_key(""),
         };
+
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_endpoint(self.bucket_url(url, name));
         }

@@ -74,6 +74,7 @@ impl Config {
                 "{account:?} is no name of a storage account, which has only letters and digits"
             )));
         }
+
         let mut builder = MicrosoftAzureBuilder::new()
             .with_client_options(self.connection.options(name)?)
             .with_http_connector(listing::Connector)
@@ -83,12 +84,14 @@ impl Config {
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_endpoint(url.trim_end_matches('/').to_owned());
         }
+
         let application = APPLICATION.iter().filter_map(|(key, name)| {
             Some((*key, variable(name)?.trim_end_matches('/').to_owned()))
         });
         for (key, value) in application.chain(self.login(variable)?) {
             builder = builder.with_config(key, value);
         }
+
         Ok(Arc::new(
             builder
                 .build()

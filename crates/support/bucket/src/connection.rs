@@ -52,6 +52,7 @@ impl Connection {
                 "the name of a bucket has only letters, digits, dots and hyphens",
             ));
         }
+
         // The library's HTTP client takes the provider of the process. An error means that there is one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let options = ClientOptions::new()

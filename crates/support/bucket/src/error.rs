@@ -59,6 +59,7 @@ impl Error {
         if let Some(login) = causes().find_map(|cause| cause.downcast_ref::<Self>()) {
             return login.clone();
         }
+
         let text = error.to_string();
         let root = causes().last().map(ToString::to_string).unwrap_or_default();
         if root.starts_with("invalid peer certificate") {
@@ -66,6 +67,7 @@ impl Error {
                 "{root}; check the host name, or name the issuer's certificate in SSL_CERT_FILE"
             ));
         }
+
         let response = text
             .rsplit_once(" - Server returned ")
             .map_or("", |(_, response)| response);
@@ -82,6 +84,7 @@ impl Error {
             _ if text.contains(" - Received redirect") => ErrorKind::Refused,
             _ => ErrorKind::Unavailable,
         };
+
         let plain = || {
             if text.contains(&root) {
                 excerpt(&text)

@@ -85,6 +85,7 @@ impl Credentials {
         if let Some(path) = variable("GOOGLE_APPLICATION_CREDENTIALS").or(of_gcloud) {
             return Self::read(&path).map(Some);
         }
+
         let may_ask = connection.is_in(&DOMAINS)
             && !variable("NO_GCE_CHECK").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let host = variable("GCE_METADATA_HOST")
@@ -114,6 +115,7 @@ impl Config {
                 "there are no default credentials; give the key of a service account, set GOOGLE_APPLICATION_CREDENTIALS, or unset NO_GCE_CHECK for the account of the machine",
             ));
         }
+
         let client = self.connection.login_client();
         Ok(credentials.map(|credentials| Login {
             credentials,
@@ -137,11 +139,13 @@ impl Config {
                 .unwrap_or("https://storage.googleapis.com")
                 .to_owned(),
         ];
+
         let source = self
             .credentials
             .as_ref()
             .map(|credentials| &credentials.source);
         urls.extend(source.map(|source| source.urls()).unwrap_or_default());
+
         // A federation sends a token of the machine.
         let is_machine = source.is_none_or(|source| source.is_federated());
         Usage {
@@ -165,6 +169,7 @@ impl Config {
                 })))
                 .with_skip_signature(true),
         };
+
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_base_url(url.trim_end_matches('/'));
         }

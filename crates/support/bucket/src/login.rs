@@ -33,6 +33,7 @@ pub(crate) async fn send(request: Request) -> Result<String> {
             ErrorKind::Refused
         }
     };
+
     let response = request.send().await.map_err(|error| {
         use http::ErrorKind::{Connect, NoResponse, Timeout};
         Error::new(
@@ -40,11 +41,13 @@ pub(crate) async fn send(request: Request) -> Result<String> {
             error.to_string(),
         )
     })?;
+
     let status = response.status.as_u16();
     let text = response.text();
     if response.status.is_success() {
         return Ok(text);
     }
+
     let is_outage = matches!(status, 408 | 429 | 500..)
         || matches!(
             element(&text, "Code"),

@@ -212,6 +212,7 @@ impl Bucket {
                 }
                 return Err(error);
             }
+
             let deadline = Instant::now() + REQUEST_TIMEOUT;
             // Such a copy is empty until it is done.
             while self.copies_in_background

@@ -282,6 +282,7 @@ impl Store {
                     |folder: &Folder, key: &str| folder.files.remove_folder(&folder.root.join(key));
                 return unless_missing(self.on_files("delete", folder, Box::new(remove)).await);
             }
+
             let mut token = None;
             loop {
                 let page = self.list_page(folder, token).await?;
@@ -310,6 +311,7 @@ impl Store {
                 "the key {key:?} lies outside of {self}"
             )));
         }
+
         let folder = folder.clone();
         let owned = key.to_owned();
         let done = threads.blocking(move || match work(&folder, &owned) {

@@ -60,6 +60,7 @@ fn changeable(target: Target, key: &str) -> Result<&'static Setting, Error> {
     if target.scope() != Scope::Broker {
         return Ok(setting);
     }
+
     let key = key.to_owned();
     let has_prefix = setting.key != key;
     if setting.update == Update::ReadOnly {
@@ -100,6 +101,7 @@ fn check_together(target: Target, properties: &Properties) -> Result<(), Error> 
             .or(setting.default.as_ref())
             .map_or(Ok(0), |text| crate::typed(setting, text))
     };
+
     if number(least)? > number(most)? {
         let reason = "the first cannot be larger than the second".to_owned();
         return Err(Error::Conflict {

@@ -140,6 +140,7 @@ impl Value for Selectors {
             "client_source_address",
             "client_source_port",
         ];
+
         let is_selector = |pair: &String| {
             pair.split_once('=')
                 .is_some_and(|(name, pattern)| KNOWN.contains(&name.trim()) && !pattern.is_empty())

@@ -217,6 +217,7 @@ impl Layers<'_> {
                 None if scope == Scope::Group => default_of(setting).into_iter().collect(),
                 None => Vec::new(),
             };
+
             if own.contains_key(setting.key) {
                 synonyms.insert(
                     0,
@@ -285,6 +286,7 @@ impl Layers<'_> {
                     .iter()
                     .filter_map(move |name| Some((*name, layer.get(*name)?, source)))
             });
+
         let set = set.map(|(name, value, source)| synonym(name, value, source));
         let defaults = names.iter().filter_map(|name| {
             let setting = settings(Scope::Broker)
@@ -378,10 +380,12 @@ fn in_unit_of_topic(name: &str, value: &str) -> String {
         }
         _ => return value.trim().to_owned(),
     };
+
     // The caller reports a value that it cannot read. As 0, it would delete all records.
     let Some(count) = i64::parse(value) else {
         return value.to_owned();
     };
+
     // A negative time means "no limit" in any unit.
     count.saturating_mul(unit).max(-1).to_string()
 }

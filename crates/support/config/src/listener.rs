@@ -120,6 +120,7 @@ impl Listener {
             if listeners.iter().any(|other| other.name == name) {
                 return Err(bad("a different name for each listener"));
             }
+
             if key == "listeners"
                 && port != 0
                 && listeners
@@ -128,6 +129,7 @@ impl Listener {
             {
                 return Err(bad("a different address for each listener"));
             }
+
             listeners.push(Self {
                 name,
                 host,

@@ -323,6 +323,7 @@ impl Policy {
                     Some(meant) => format!("unknown setting, did you mean `{meant}`?"),
                     None => "unknown setting".to_owned(),
                 };
+
                 // Nobody knows whether the value of an unknown setting is a secret.
                 let refused = |reason| {
                     Verdict::Refused(Refusal {
@@ -331,6 +332,7 @@ impl Policy {
                         reason,
                     })
                 };
+
                 if self.strict
                     || meant.is_some_and(|meant| self.is_dangerous_typo(key, value, meant))
                 {

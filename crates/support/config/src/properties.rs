@@ -21,6 +21,7 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
             reason: reason.to_owned(),
         });
     }
+
     let latin_1 = || {
         bytes
             .iter()
@@ -52,12 +53,14 @@ pub fn parse_properties(text: &str) -> Result<Properties, Error> {
             properties.insert(key.to_owned(), windows_path::whole_list(path, later_lines));
             continue;
         }
+
         let mut line = first.to_owned();
         while line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
             line.pop();
             let Some((_, more)) = lines.next() else { break };
             line.push_str(more);
         }
+
         let (key, value) = split(&line);
         let unescape = |text| {
             unescape(text).map_err(|reason| Error::Syntax {
@@ -123,6 +126,7 @@ fn unescape(text: &str) -> Result<String, String> {
         };
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }
+
     // Java's characters are UTF-16, so two escapes can make one character.
     String::from_utf16(&units).map_err(|_| {
         "a character beyond `\\uffff` needs two `\\u` escapes, and one of them is missing"

@@ -15,6 +15,7 @@ pub fn reference_markdown() -> String {
         sorted.cold_sort_by_key(|setting| setting.key);
         table(&mut page, sorted);
     }
+
     for (title, text, scope) in [
         ("Topic settings", TOPIC, Scope::Topic),
         ("Group settings", GROUP, Scope::Group),
@@ -113,6 +114,7 @@ fn table<'a>(page: &mut String, settings: impl IntoIterator<Item = &'a Setting>)
     } else {
         "|---|---|---|---|---|---|\n"
     });
+
     for setting in settings {
         let also = setting
             .also
@@ -126,6 +128,7 @@ fn table<'a>(page: &mut String, settings: impl IntoIterator<Item = &'a Setting>)
             }
             Scope::ClientMetrics => String::new(),
         };
+
         let _ = writeln!(
             page,
             "| {} | {} | {} | {}{also} |{column} {}{} |",
@@ -182,6 +185,7 @@ fn in_words(setting: &Setting, default: &str) -> Option<String> {
     if is_largest {
         return Some("no limit".to_owned());
     }
+
     let number = i64::parse(default).filter(|number| *number > 0)?;
     let ms_in_unit = match setting.unit()? {
         "bytes" => {
@@ -195,6 +199,7 @@ fn in_words(setting: &Setting, default: &str) -> Option<String> {
         "hours" => 3_600_000,
         _ => return None,
     };
+
     let ms = number * ms_in_unit;
     let (size, name) = MS
         .into_iter()
@@ -239,6 +244,7 @@ fn kind_and_unit(setting: &Setting) -> String {
         Type::Class => "class",
         Type::Password => "password",
     };
+
     match setting.unit() {
         Some("milliseconds") => format!("{kind}, ms"),
         Some(unit) => format!("{kind}, {unit}"),

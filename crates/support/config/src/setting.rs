@@ -315,6 +315,7 @@ impl Setting {
             Type::String | Type::Password => "a text",
             Type::Class => "a class name",
         };
+
         let also = self
             .also
             .map(|value| format!(", or {value}"))

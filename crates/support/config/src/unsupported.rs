@@ -89,6 +89,7 @@ impl ServerConfig {
                 Verdict::Refused(refusal) => refusals.push(refusal),
             }
         }
+
         if refusals.is_empty() {
             Ok(notices)
         } else {
@@ -108,12 +109,14 @@ impl ServerConfig {
             let reason = "listeners cannot change while the broker runs; change the broker's file and restart it";
             return Verdict::Refused(Refusal::new(key, value, reason));
         }
+
         if names_java_code(key, value) {
             return Verdict::Refused(Refusal::new(key, value, "Mainstem loads no Java classes"));
         }
         if let Some(refusal) = self.refusal(setting, key, value) {
             return Verdict::Refused(refusal);
         }
+
         match effect(setting, key) {
             _ if setting.is_default(value) => Verdict::Obeyed,
             Effect::ActedOn => Verdict::Obeyed,
@@ -209,6 +212,7 @@ fn refusal_of_unknown(key: &str, value: &str, error: &Error) -> Option<Refusal> 
     {
         return None;
     }
+
     let meant = match nearest {
         _ if key == "security.protocol" => {
             "; it is a setting of clients, and a broker has its protocols in `listeners`".to_owned()
@@ -216,6 +220,7 @@ fn refusal_of_unknown(key: &str, value: &str, error: &Error) -> Option<Refusal> 
         Some(nearest) => format!("; did you mean `{nearest}`?"),
         None => String::new(),
     };
+
     // Nobody knows whether the value of an unknown setting is a secret.
     Some(Refusal::new(
         key,

@@ -331,6 +331,7 @@ mod tests {
             }
         }
         let ends: [fn(TaskThread); 3] = [|mut tasks| tasks.stop(), TaskThread::abandon, drop];
+
         for (threads, end_all) in kinds()
             .iter()
             .flat_map(|threads| ends.map(|end| (threads, end)))

@@ -23,10 +23,12 @@ fn to_string<T: Copy + Debug + UpperExp + Into<f64>>(value: T) -> String {
         }
         .to_owned();
     }
+
     if double.is_nan() || double == 0.0 || (1e-3..1e7).contains(&double.abs()) {
         return format!("{value:?}");
     }
     let text = format!("{value:E}");
+
     // Java writes at least two digits, and picks the nearest: the smallest double is 4.9E-324, not 5.0E-324.
     if text.contains('.') {
         text

@@ -191,6 +191,7 @@ impl Pattern {
                 rest,
             ));
         }
+
         let mut digits = text
             .bytes()
             .take_while(u8::is_ascii_digit)
@@ -200,6 +201,7 @@ impl Pattern {
         if group > self.group_count() {
             return Err(Error::new(format!("No group {group}")));
         }
+
         // `$12` is group 12 if there is one, and otherwise group 1 followed by a 2.
         for digit in digits {
             if group * 10 + digit > self.group_count() {

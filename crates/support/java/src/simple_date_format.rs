@@ -122,6 +122,7 @@ fn tokens(pattern: &str) -> Result<Vec<Token>, Error> {
     };
     let mut rest = pattern.chars().peekable();
     let mut quoted = false;
+
     while let Some(letter) = rest.next() {
         match letter {
             '\'' if rest.next_if_eq(&'\'').is_some() => literal(&mut tokens, '\''),
@@ -147,6 +148,7 @@ fn tokens(pattern: &str) -> Result<Vec<Token>, Error> {
             }
         }
     }
+
     if quoted {
         Err(Error::new("Unterminated quote"))
     } else {

@@ -20,6 +20,7 @@ pub fn message(token: &str, extensions: &Extensions) -> Result<Vec<u8>, Error> {
             reason: "it is empty or not of a token's characters",
         });
     }
+
     let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}");
     for (key, value) in extensions {
         if !is_extension(key, value) {
@@ -30,6 +31,7 @@ pub fn message(token: &str, extensions: &Extensions) -> Result<Vec<u8>, Error> {
         }
         message.push_str(&format!("{SEPARATOR}{key}={value}"));
     }
+
     message.push(SEPARATOR);
     message.push(SEPARATOR);
     Ok(message.into_bytes())
@@ -59,6 +61,7 @@ pub fn unsecured_token(
             members.push(format!("\"{name}\":{:.3}", at.as_secs_f64()));
         }
     }
+
     for (name, claim) in claims {
         let value = match claim {
             Claim::Text(text) => format!("\"{}\"", quoted(text)),
@@ -73,6 +76,7 @@ pub fn unsecured_token(
         };
         members.push(format!("\"{}\":{value}", quoted(name)));
     }
+
     let encode = |json: &str| URL_SAFE_NO_PAD.encode(json);
     format!(
         "{}.{}.",
@@ -114,6 +118,7 @@ impl Request {
                     .ok_or(malformed("its header has no `a=`"))?,
             ),
         };
+
         let rest = rest
             .strip_prefix(SEPARATOR)
             .ok_or(malformed("no pairs follow its header"))?;
@@ -122,6 +127,7 @@ impl Request {
             .ok_or(malformed("its pairs do not end"))?;
         let mut token = None;
         let mut extensions = Extensions::new();
+
         for pair in pairs.split_terminator(SEPARATOR) {
             let (key, value) = pair.split_once('=').ok_or(malformed("a pair has no `=`"))?;
             if key == "auth" {
@@ -140,6 +146,7 @@ impl Request {
                 ));
             }
         }
+
         let token = token.ok_or(malformed("it has no token"))?.to_owned();
         let authorization_id =
             authorization_id.map(|id| id.replace("=2C", ",").replace("=3D", "="));
@@ -254,6 +261,7 @@ mod tests {
             );
             assert!(!format!("{read:?}").contains(TOKEN));
         }
+
         let expected = format!("n,,\x01auth=Bearer {TOKEN}\x01\x01");
         assert_eq!(
             message(TOKEN, &Extensions::new()).unwrap(),
@@ -271,6 +279,7 @@ mod tests {
             ),
             ("n".to_owned(), Claim::Number(1.5)),
         ]);
+
         let token = unsecured_token(&claims, Duration::from_secs(1000), Duration::from_secs(60));
         let parts: Vec<&str> = token.split('.').collect();
         let text = |part: &str| String::from_utf8(URL_SAFE_NO_PAD.decode(part).unwrap()).unwrap();
@@ -279,6 +288,7 @@ mod tests {
             (text(parts[0]).as_str(), parts[2]),
             (r#"{"alg":"none"}"#, "")
         );
+
         let expected =
             r#"{"iat":1000.000,"exp":1060.000,"n":1.5,"scope":["a","b"],"sub":"al\"ice"}"#;
         assert_eq!(text(parts[1]), expected);
@@ -307,6 +317,7 @@ mod tests {
                 "{text:?}"
             );
         }
+
         for (token, pairs) in [
             ("", &[][..]),
             ("a b", &[]),

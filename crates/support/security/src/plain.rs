@@ -53,6 +53,7 @@ impl Credentials {
         if !authorization_id.is_empty() && authorization_id != username {
             return Err(Error::OtherIdentity(crate::excerpt(authorization_id)));
         }
+
         Ok(Self {
             username: username.to_owned(),
             password: password.to_owned(),

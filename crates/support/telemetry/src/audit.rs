@@ -191,6 +191,7 @@ fn record(event: Event, actor: Actor<'_>, fields: &[(&'static str, &str)]) {
         address: actor.address.to_canonical(),
         ..actor
     };
+
     // Whoever fails to log in chooses the name.
     let source = match event {
         Event::FailedLogin => hash(actor.address),
@@ -208,6 +209,7 @@ fn record(event: Event, actor: Actor<'_>, fields: &[(&'static str, &str)]) {
     if admission == Admission::Skip {
         return;
     }
+
     let address = actor.address.to_string();
     let of_actor = [
         ("principal", actor.principal),
@@ -236,6 +238,7 @@ fn report_left_out(event: Event, left_out: Option<budget::LeftOut>) {
     else {
         return;
     };
+
     let kind = event.name();
     let counts = [repeated, over_limit].map(|count| count.to_string());
     let sequence = outbox::publish(

@@ -157,6 +157,7 @@ impl Family<'_> {
             return self;
         };
         put(text, format_args!("{}{suffix}", self.name));
+
         let mut before = '{';
         for (label, value) in labels {
             debug_assert!(
@@ -166,10 +167,12 @@ impl Family<'_> {
             put(text, format_args!("{before}{label}=\"{}\"", Escaped(value)));
             before = ',';
         }
+
         if let Some((label, value)) = last {
             put(text, format_args!("{before}{label}=\"{value}\""));
             before = ',';
         }
+
         let close = if before == ',' { "}" } else { "" };
         put(text, format_args!("{close} {}\n", value.into()));
         self

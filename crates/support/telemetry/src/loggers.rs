@@ -311,6 +311,7 @@ mod tests {
                 .expect("a filter"),
         );
         let filter = levels.filter();
+
         for (target, level, passes) in [
             ("mainstem_broker::coordinators", tracing::Level::DEBUG, true),
             ("mainstem_broker", tracing::Level::TRACE, false),
@@ -375,11 +376,13 @@ mod tests {
                 folders.extend(group.map(|entry| entry.expect("a crate").path()));
                 continue;
             };
+
             let name = folder
                 .file_name()
                 .expect("a name")
                 .to_string_lossy()
                 .into_owned();
+
             // No server has simulations in it.
             let is_apart = ["telemetry", "simulation"].contains(&name.as_str());
             if manifest.contains("\ntracing.workspace") && !is_apart {

@@ -76,6 +76,7 @@ pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
             audit_file: open(audit_file.map(PathBuf::from))?,
         },
     )?;
+
     if would_hide_audit_lines {
         tracing::warn!(
             "the log filter has no effect on the audit log; MAINSTEM_AUDIT_FILE sends its lines to another file"

@@ -14,6 +14,7 @@ pub fn collect_process(encoder: &mut Encoder) {
             seconds,
         );
     }
+
     if let Some(seconds) = usage.start_seconds {
         encoder.gauge(
             "process_start_time_seconds",
@@ -21,6 +22,7 @@ pub fn collect_process(encoder: &mut Encoder) {
             seconds,
         );
     }
+
     for (name, help, value) in [
         ("process_threads", "Threads.", usage.threads),
         (

@@ -59,6 +59,7 @@ fn parse_sample(line: &str) -> (String, LabelSet, f64) {
             .all(|c| c.is_ascii_alphanumeric() || c == '_' || c == ':'),
         "{line}"
     );
+
     let mut labels = Vec::new();
     if let Some(inside) = rest.strip_prefix('{') {
         rest = inside;
@@ -86,6 +87,7 @@ fn parse_sample(line: &str) -> (String, LabelSet, f64) {
         }
         rest = rest.strip_prefix('}').expect("a closing brace");
     }
+
     let value = rest.strip_prefix(' ').expect("a blank before the value");
     let value = if value == "+Inf" {
         f64::INFINITY
@@ -121,6 +123,7 @@ fn one_family_holds_all_its_labels_in_one_place() {
         .sample(&[("topic", "a")], 1)
         .sample(&[("topic", "b")], -2);
     encoder.counter("c_total", "C.", 3_u64);
+
     let text = encoder.into_text();
     let expected = "\
 # HELP a A gauge.
@@ -148,6 +151,7 @@ fn strange_label_values_and_numbers_come_back() {
         .sample(&[("v", "inf")], f64::INFINITY)
         .sample(&[("v", "tiny")], 1e-9)
         .sample(&[("v", "no")], false);
+
     let text = encoder.into_text();
     let parsed = parse(&text);
     assert!(text.contains(" 18446744073709551615\n"), "{text}");
@@ -169,11 +173,13 @@ fn a_summary_has_the_quantiles_of_kafka() {
     before.add(&times);
     (1..=1000).for_each(|ms| times.record_duration(Duration::from_millis(ms)));
     all.add(&times);
+
     let name = "kafka_network_requestmetrics_totaltimems";
     let mut encoder = Encoder::default();
     encoder
         .family(name, Kind::Summary, "Time of a request.")
         .summary(&[("request", "Fetch")], &all.since(&before), &all, 1e6);
+
     let parsed = parse(&encoder.into_text());
     for (quantile, expected) in [
         ("0.5", 500.0),
@@ -189,6 +195,7 @@ fn a_summary_has_the_quantiles_of_kafka() {
             "{quantile}: {found}"
         );
     }
+
     let labels: Labels<'_> = &[("request", "Fetch")];
     assert_eq!(parsed.get(&format!("{name}_count"), labels), 1001.0);
     assert_eq!(parsed.get(&format!("{name}_sum"), labels), 4_100_500.0);
@@ -221,6 +228,7 @@ fn logging_starts_once_and_refuses_what_it_cannot_do() {
         start_logging(&filter("info,openraft=loud")),
         Err(LoggingError::Filter { .. })
     ));
+
     let nowhere = LogOptions {
         filter: Some("off".to_owned()),
         file: Some("/no/such/folder/log".into()),

@@ -229,6 +229,7 @@ mod tests {
             (b"a-", b"--", vec![b"a-"]),
             (&long, b"\n", vec![&long[..3 * CHUNK], b"end"]),
         ];
+
         for (input, delimiter, expected) in cases {
             for at_a_time in [1 + input.len() / 1000, 2, 7 + input.len() / 10, usize::MAX] {
                 if at_a_time == 2 && input.len() > 100 {

@@ -146,6 +146,7 @@ pub fn word(name: &str) -> String {
     } else {
         format!("'{}'", name.replace('\'', r"'\''"))
     };
+
     if name.starts_with('-') {
         format!("-- {quoted}")
     } else {

@@ -63,6 +63,7 @@ impl FromStr for Address {
                 None => (rest, None),
             },
         };
+
         let port = match port {
             Some(digits) => digits.parse().map_err(|_| invalid())?,
             None => Self::DEFAULT_PORT,
@@ -70,6 +71,7 @@ impl FromStr for Address {
         if host.is_empty() || port == 0 || host.contains([' ', '/', ',']) {
             return Err(invalid());
         }
+
         Ok(Self {
             host: host.to_owned(),
             port,
@@ -124,6 +126,7 @@ mod tests {
                 "{text}"
             );
         }
+
         assert!(Address::parse_list(" , ").is_err());
         assert_eq!(Address::parse_list("a:1, b:2,").unwrap().len(), 2);
     }

@@ -123,6 +123,7 @@ mod tests {
         let now = Instant::now();
         let mut failures = Failures::<usize>::default();
         assert_eq!(failures.resting(&address, now), None);
+
         for (error, rest) in [50, 100, 150, 150].into_iter().enumerate() {
             failures.add(&address, error, now, backoff, 0.5);
             for (after, expected) in [(0, Some(error)), (rest - 1, Some(error)), (rest, None)] {

@@ -199,6 +199,7 @@ impl Connection {
             deadline_changed: Notify::new(),
             all_responded: Notify::new(),
         });
+
         let (outgoing, incoming) = mpsc::unbounded_channel();
         tokio::spawn(task::run(shared.clone(), incoming, socket));
         Self(Arc::new(Handle {
@@ -254,6 +255,7 @@ impl Connection {
             WITHOUT_RECIPIENT
         };
         let request = identity::api_versions(recipient);
+
         loop {
             let frame = self
                 .send_in(&request, version, RequestClass::Session)?
@@ -264,6 +266,7 @@ impl Connection {
             let malformed = |source| self.malformed(ApiKey::ApiVersions, source);
             let mut reader = Reader::new(frame);
             reader.read_i32().map_err(malformed)?;
+
             let body = reader.clone();
             let error_code = ErrorCode(reader.read_i16().map_err(malformed)?);
             let response_version = if error_code == ErrorCode::UNSUPPORTED_VERSION {
@@ -274,6 +277,7 @@ impl Connection {
             let mut reader = body;
             let response =
                 ApiVersionsResponse::decode(&mut reader, response_version).map_err(malformed)?;
+
             if error_code == ErrorCode::UNSUPPORTED_VERSION && version > 0 {
                 let theirs = response
                     .api_keys
@@ -282,6 +286,7 @@ impl Connection {
                 version = theirs.map_or(0, |api| api.max_version.clamp(0, version - 1));
                 continue;
             }
+
             if error_code != ErrorCode::NONE {
                 return Err(Error::refused(
                     format!("{}: ApiVersions", self.address()),
@@ -507,6 +512,7 @@ impl Connection {
                 return Ok(());
             }
         }
+
         let (has_response, written) = match request.listener {
             Listener::Response(sender) => {
                 waiting.queue.push_back(InFlight {
@@ -517,6 +523,7 @@ impl Connection {
             }
             Listener::Written(writer) => (false, Some(writer)),
         };
+
         if self
             .0
             .outgoing

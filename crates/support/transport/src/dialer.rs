@@ -63,6 +63,7 @@ impl Dialer {
             if let (_, Some(sasl)) = self.credentials.current() {
                 sasl.prefetch_token(&name).await?;
             }
+
             let limit = self.config.connect_timeout;
             let deadline = Instant::now() + limit.min(FOREVER);
             let late = || Error::ConnectTimeout {
@@ -79,6 +80,7 @@ impl Dialer {
             );
             let found = found.await.map_err(|_| late())?.map_err(failed)?;
             let mut last = failed(std::io::Error::other("the name has no address"));
+
             for (at, left) in found.iter().zip((1..=found.len()).rev()) {
                 let share = deadline.saturating_duration_since(Instant::now())
                     / u32::try_from(left).unwrap_or(u32::MAX);
@@ -107,6 +109,7 @@ impl Dialer {
         let stream = self.config.network.connect(at).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
         forget_late_requests(&stream, self.config.request_timeout).map_err(failed)?;
+
         let (connector, sasl) = self.credentials.current();
         let connection = match (&connector, stream) {
             // Its halves need no lock.
@@ -135,6 +138,7 @@ impl Dialer {
                 )
             }
         };
+
         match (connection.negotiate_versions(recipient).await, recipient) {
             (Err(error), Some(expected))
                 if error.code() == Some(ErrorCode::REBOOTSTRAP_REQUIRED) =>
@@ -148,6 +152,7 @@ impl Dialer {
             }
             (negotiated, _) => negotiated?,
         }
+
         if let Some(sasl) = &sasl {
             login::authenticate_connection(&connection, sasl).await?;
         }

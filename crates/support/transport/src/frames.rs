@@ -22,17 +22,20 @@ pub(crate) fn next_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<B
         }
         return Ok(None);
     };
+
     let announced = i32::from_be_bytes(*prefix);
     let length = usize::try_from(announced).map_err(|_| BadLength(i64::from(announced)))?;
     if length > limit {
         return Err(BadLength(i64::from(announced)));
     }
+
     let missing = (LENGTH_PREFIX + length).saturating_sub(buffer.len());
     if missing > 0 {
         let step = missing.min(MAX_STEP.max(buffer.len()));
         buffer.reserve(step);
         return Ok(None);
     }
+
     buffer.advance(LENGTH_PREFIX);
     Ok(Some(buffer.split_to(length).freeze()))
 }

@@ -294,12 +294,14 @@ impl Parts {
                 .await
                 .map_err(|error| error.through(proxy));
         }
+
         let Some(proxies) = &self.client.proxies else {
             return self.start_via(None).await;
         };
         let Some(proxy) = proxies.select(&self.url) else {
             return self.start_via(None).await;
         };
+
         let proxy_error = match self.start_via(Some(proxy)).await {
             Err(error) if error.is_unsent() => error,
             result => return result,
@@ -318,6 +320,7 @@ impl Parts {
         if let Some(name) = &self.invalid_header {
             return Err(self.invalid(&format!("the header `{name}` has an invalid character")));
         }
+
         let mut request = reqwest::Request::new(self.method.clone(), target.clone());
         *request.headers_mut() = self.headers.clone();
         if !self.body.is_empty()
@@ -329,6 +332,7 @@ impl Parts {
                 .insert(header::CONTENT_LENGTH, self.body.len().into());
             *request.body_mut() = Some(self.body.clone().into());
         }
+
         let response = self.connector(proxy)?.execute(request);
         let response = response
             .await
@@ -337,6 +341,7 @@ impl Parts {
             .headers()
             .get(header::LOCATION)
             .filter(|_| response.status().is_redirection());
+
         if let Some(location) = location {
             let location = String::from_utf8_lossy(location.as_bytes());
             let location = target
@@ -349,6 +354,7 @@ impl Parts {
             );
             return Err(Error::new(ErrorKind::Redirect, &self.url, reason));
         }
+
         Ok(StreamingResponse::new(
             response,
             self.url.clone(),
@@ -362,12 +368,14 @@ impl Parts {
         if !path.is_empty() && !path.starts_with('/') {
             return Err(self.invalid("the path does not begin with `/`"));
         }
+
         if path
             .split('/')
             .any(|segment| matches!(percent_decode(segment).as_str(), "." | ".."))
         {
             return Err(self.invalid("a name in a path cannot be `.` or `..`"));
         }
+
         let text = format!(
             "{}{}",
             self.url,
@@ -388,6 +396,7 @@ impl Parts {
         {
             return Ok(pool.connector.clone());
         }
+
         let connector = self.new_connector(usize::MAX, proxy)?;
         *pool = Some(Pool {
             connector: connector.clone(),
@@ -411,6 +420,7 @@ impl Parts {
         } else {
             trusting_nobody()
         };
+
         let mut builder = reqwest::Client::builder().no_proxy();
         let mut connect_timeout = self.client.connect_timeout.min(crate::FOREVER);
         if let Some(proxy) = proxy {
@@ -418,6 +428,7 @@ impl Parts {
             // A silent proxy must leave time for the direct attempt.
             connect_timeout = connect_timeout.min(self.client.timeout.unwrap_or(Duration::MAX) / 2);
         }
+
         builder
             .tls_backend_preconfigured(tls)
             .connect_timeout(connect_timeout)

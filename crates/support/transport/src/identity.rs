@@ -58,6 +58,7 @@ async fn identify(connection: &Connection, expected: &Identity) -> Result<Option
     if cluster.cluster_id != expected.cluster_id {
         return Ok(Some(format!("a node of cluster `{}`", cluster.cluster_id)));
     }
+
     let mut sent = Vec::new();
     for node in &cluster.brokers {
         let candidate = Identity {
@@ -69,6 +70,7 @@ async fn identify(connection: &Connection, expected: &Identity) -> Result<Option
             connection.send(&api_versions(Some(&candidate)), NAMES_RECIPIENT)?,
         ));
     }
+
     for (node_id, pending) in sent {
         if pending.response().await?.error_code == ErrorCode::NONE.0 {
             return Ok(Some(format!("node {node_id}")));

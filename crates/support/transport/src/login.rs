@@ -32,6 +32,7 @@ async fn renew(connection: WeakConnection, sasl: Sasl, mut lifetime: Duration) {
         let Some(connection) = connection.upgrade() else {
             return;
         };
+
         match reauthenticate(&connection, &sasl).await {
             Ok(next) => {
                 tracing::debug!(address = %connection.address(), "reauthenticated");
@@ -80,6 +81,7 @@ async fn authenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Dur
             .request_as(&request, version, RequestClass::Session)
             .await?;
         check(address, sasl, &response)?;
+
         // The server decides how many iterations SCRAM takes, so this can be slow.
         let responded = tokio::task::spawn_blocking(move || {
             let result = client.respond(&response.auth_bytes);
@@ -89,6 +91,7 @@ async fn authenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Dur
             address: address.clone(),
         };
         let (next, result, lifetime_ms) = responded.await.map_err(gone)?;
+
         match result.map_err(|source| sasl.failed(address, source))? {
             Some(result) => (message, client) = (result, next),
             None => {
@@ -106,6 +109,7 @@ async fn agree(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
     if !connection.has(ApiKey::SaslHandshake) {
         return Err(sasl::Error::NotSasl { address }.into());
     }
+
     let request = SaslHandshakeRequest {
         mechanism: mechanism.name().into(),
     };
@@ -113,6 +117,7 @@ async fn agree(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
     let response = connection
         .request_as(&request, version, RequestClass::Session)
         .await?;
+
     match ErrorCode(response.error_code) {
         ErrorCode::NONE => Ok(()),
         ErrorCode::UNSUPPORTED_SASL_MECHANISM => {

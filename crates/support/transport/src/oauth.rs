@@ -125,6 +125,7 @@ impl Client {
                 request = request.header("Authorization", &http::basic_authorization(&credentials));
             }
         }
+
         let body = send(request.header("Cache-Control", "no-cache").form(&form)).await?;
         Ok(serde_json::from_slice(&body).unwrap_or_default())
     }
@@ -149,6 +150,7 @@ async fn send(request: Request) -> Result<Bytes, Error> {
     if response.status.is_success() {
         return Ok(response.body);
     }
+
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     // The last two are Okta's.
     let members = ["error", "error_description", "errorCode", "errorSummary"];

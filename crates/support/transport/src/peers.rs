@@ -126,10 +126,12 @@ impl Peers {
         if let Some(connection) = state.connection.clone().filter(Connection::is_open) {
             return Ok(connection);
         }
+
         let tried = slice::from_ref(&address);
         if let Some(error) = state.failures.resting(tried, Instant::now()) {
             return Err(error);
         }
+
         let cluster_id = self.cluster_id.clone().filter(|_| to.0 >= 0);
         let recipient = cluster_id.map(|cluster_id| Identity {
             cluster_id,

@@ -264,6 +264,7 @@ impl Sasl {
                 scram.is_delegation_token,
             )
         };
+
         let started = match self {
             Self::Plain { username, password } => Client::plain(username, &password.0),
             Self::ScramSha256(given) => scram(Hash::Sha256, given),

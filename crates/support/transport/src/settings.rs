@@ -248,6 +248,7 @@ pub fn apply(
             draft.token_endpoint.insert(<_>::default()),
         )?;
     }
+
     draft.finish(tls, sasl)?;
     let mut notices = if tls.is_some() {
         draft.tls_notices()
@@ -258,18 +259,21 @@ pub fn apply(
         let unused = keys.filter(|key| *key != "security.protocol" && settings.contains_key(*key));
         notices.extend(unused.map(|key| Notice::new(key, reason)));
     };
+
     if tls.is_none() {
         name_unused(
             &mut keys(TLS_SETTINGS),
             "`security.protocol` is neither SSL nor SASL_SSL",
         );
     }
+
     if sasl.is_none() {
         name_unused(
             &mut keys(SASL_SETTINGS),
             "`security.protocol` is neither SASL_SSL nor SASL_PLAINTEXT",
         );
     }
+
     if !matches!(sasl, Some(Sasl::OauthBearer(_))) {
         name_unused(
             &mut keys(OAUTH_SETTINGS),

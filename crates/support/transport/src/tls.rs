@@ -194,6 +194,7 @@ impl Tls {
                 digest.update(&fs::read(path).unwrap_or_default());
             }
         }
+
         digest
             .finish()
             .as_ref()
@@ -219,18 +220,21 @@ impl Identity {
             .key_provider
             .load_private_key(self.key.key(opening)?);
         let key = key.map_err(|_| unusable(&"the key is damaged or of a type that is not supported, such as P-521; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"))?;
+
         // The comparison of rustls fails for a certificate of version 1.
         let damaged = || unusable(&"the certificate is damaged");
         let fields = chain
             .first()
             .and_then(|own| CertificateFields::parse(own))
             .ok_or_else(damaged)?;
+
         if key
             .public_key()
             .is_some_and(|public| *public != *fields.public_key_info)
         {
             return Err(unusable(&"the key is not that of the certificate"));
         }
+
         let certificate = fields.describe().map_err(|_| damaged())?;
         Ok((Arc::new(CertifiedKey::new(chain, key).into()), certificate))
     }
@@ -278,6 +282,7 @@ impl Roots {
             }
             Self::Pem(pem) => pem.issuers(opening)?,
         };
+
         // Ignore single certificates of the operating system that cannot be used.
         let (added, _) = issuers.add_parsable_certificates(certificates.iter().cloned());
         match self {

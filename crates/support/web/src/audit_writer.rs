@@ -86,6 +86,7 @@ async fn run(server: String, outbox: Outbox, mut destination: Box<dyn AuditDesti
             last_write = Instant::now();
             continue;
         }
+
         let dropped = outbox.take_dropped();
         if dropped > 0 {
             tracing::error!(
@@ -93,6 +94,7 @@ async fn run(server: String, outbox: Outbox, mut destination: Box<dyn AuditDesti
                 "the topic {TOPIC} lacks entries of the audit log, because too many were waiting"
             );
         }
+
         if dropped > 0 || last_write.elapsed() >= HEARTBEAT_INTERVAL {
             outbox.mark(Marker::Heartbeat);
         }
@@ -132,6 +134,7 @@ fn next_batch(server: &str, outbox: &Outbox) -> (Bytes, usize) {
             "sequence": entry.sequence,
             "event": entry.event,
         });
+
         for (key, value) in &entry.fields {
             object[*key] = value.as_str().into();
         }

@@ -52,6 +52,7 @@ impl Listener {
         if host.contains(|character: char| character.is_whitespace() || "/@".contains(character)) {
             return Err(error("it has no valid host"));
         }
+
         Ok((
             Self {
                 host: without_brackets(host).to_owned(),
@@ -145,6 +146,7 @@ mod tests {
             let expected = expected.map(|address| address.parse().unwrap());
             assert_eq!(address.map_err(|error| error.to_string()), expected);
         }
+
         assert_eq!(
             Listener::parse("http://a:1, https://b:2,").unwrap().1,
             ["https://b:2"]

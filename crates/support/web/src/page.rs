@@ -26,6 +26,7 @@ pub fn page_file(path: &str, text: &str, request: &HeaderMap) -> Response {
     };
     let mut hasher = DefaultHasher::new();
     text.hash(&mut hasher);
+
     // Weak, as it stands for both encodings.
     let tag = format!("W/\"{:016x}\"", hasher.finish());
     let headers = [
@@ -38,6 +39,7 @@ pub fn page_file(path: &str, text: &str, request: &HeaderMap) -> Response {
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
     ];
+
     if says(request, &header::IF_NONE_MATCH, &tag) {
         (StatusCode::NOT_MODIFIED, headers).into_response()
     } else if says(request, &header::ACCEPT_ENCODING, "gzip") {

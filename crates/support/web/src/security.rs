@@ -49,6 +49,7 @@ impl Security {
                 "this server has no cluster",
             ))
         };
+
         let topic = RemoteTopic::new(self.cluster.clone().ok_or_else(no_cluster)?);
         let server = format!(
             "{port} {}:{}",
@@ -83,6 +84,7 @@ impl Security {
             );
             family.sample(&[("port", port)], tls.not_after());
         }
+
         if let Some(delay) = telemetry::audit::topic_delay() {
             let help = "How long the oldest entry of the audit log has waited for the audit topic.";
             encoder.gauge(
@@ -142,6 +144,7 @@ impl SecuritySettings {
                 sasl,
             )) as Box<dyn Authenticator>
         };
+
         let security = self.open((sasl.is_some() || self.has_certificate_users()).then(users))?;
         let cluster = ClusterAccess {
             bootstrap: bootstrap.to_vec(),
@@ -166,6 +169,7 @@ impl SecuritySettings {
                 )
             })
         });
+
         let has_cluster_users = cluster.is_some();
         let authenticator = match &self.users {
             Users::Everybody => None,
@@ -185,11 +189,13 @@ impl SecuritySettings {
                 Some(Box::new(users.map_err(|error| refusal(error.to_string()))?) as Box<dyn Authenticator>)
             }
         };
+
         let mut login = authenticator.map(Login::new);
         if let Some(login) = &mut login {
             login.open_paths.clone_from(&self.open_paths);
             login.certificates.clone_from(&self.certificates);
         }
+
         Ok(Security {
             tls: tls.transpose()?,
             login,

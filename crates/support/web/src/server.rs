@@ -77,6 +77,7 @@ impl Port {
         if options.security.login.is_some() {
             router = router.layer(middleware::from_fn(gate::check));
         }
+
         let mut mounts = Vec::new();
         for Mount {
             prefix,
@@ -94,6 +95,7 @@ impl Port {
             };
             mounts.push((prefix, Self::new(options, routes, error_format, address)?));
         }
+
         Ok(Arc::new(Self {
             router: TowerToHyperService::new(router),
             routes: routes.table,
@@ -180,6 +182,7 @@ async fn run(listener: TcpListener, address: SocketAddr, port: Arc<Port>, stop: 
         never = flush_audit_log(), if port.has_login() => match never {},
     }
     drop(stop_connections);
+
     let finished = async { while connections.join_next().await.is_some() {} };
     if time::timeout(port.options.shutdown_timeout, finished)
         .await

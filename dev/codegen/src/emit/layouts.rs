@@ -11,6 +11,7 @@ pub(super) fn layouts(files: &[File]) -> String {
     page.line("//! The messages of each file that holds stored ones.");
     page.line("");
     page.line("use crate::layout::{Base, Field, Initial, Kind, Layout};");
+
     for file in files {
         let stored: Vec<(&Message, &str)> = file
             .messages
@@ -20,6 +21,7 @@ pub(super) fn layouts(files: &[File]) -> String {
         if stored.is_empty() {
             continue;
         }
+
         page.line("");
         page.line(format!(
             "pub static {}: &[Layout] = &[",
@@ -29,6 +31,7 @@ pub(super) fn layouts(files: &[File]) -> String {
         for (message, kind) in stored {
             layout(&mut page, message, kind);
         }
+
         page.depth -= 1;
         page.line("];");
     }
@@ -54,6 +57,7 @@ fn layout(page: &mut Page, message: &Message, kind: &str) {
         page.line(format!("flexible: {:?},", message.flexible));
         page.line("structs: &[");
         page.depth += 1;
+
         for part in &message.structs {
             page.line("&[");
             page.depth += 1;
@@ -63,9 +67,11 @@ fn layout(page: &mut Page, message: &Message, kind: &str) {
             page.depth -= 1;
             page.line("],");
         }
+
         page.depth -= 1;
         page.line("],");
     });
+
     // A block ends without the comma between elements.
     page.text.truncate(page.text.trim_end().len());
     page.text.push_str(",\n");
@@ -81,6 +87,7 @@ fn item(field: &Field, message: &Message) -> String {
         Base::Records => "Bytes".to_owned(),
         plain => format!("{plain:?}"),
     };
+
     let default = match field.default {
         Default::Number(number) => format!("Number({number})"),
         plain => format!("{plain:?}"),

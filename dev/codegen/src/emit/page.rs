@@ -42,11 +42,13 @@ pub(super) fn wrapped(page: &mut Page, open: &str, items: &[String], close: &str
     if items.is_empty() {
         return page.line(format!("{open}{close}"));
     }
+
     let space = if open.ends_with('{') { " " } else { "" };
     let line = format!("{open}{space}{}{space}{close}", items.join(", "));
     if line.len() + 4 * page.depth <= WIDTH {
         return page.line(line);
     }
+
     page.line(open);
     page.depth += 1;
     let mut line = String::new();
@@ -58,6 +60,7 @@ pub(super) fn wrapped(page: &mut Page, open: &str, items: &[String], close: &str
         line += item;
         line += ", ";
     }
+
     page.line(line.trim_end());
     page.depth -= 1;
     page.line(close);

@@ -22,6 +22,7 @@ pub(super) fn read(page: &mut Page, message: &Message, part: &Struct) {
                     ),
                 });
             }
+
             let tagged: Vec<&Field> = part
                 .fields
                 .iter()
@@ -34,10 +35,12 @@ pub(super) fn read(page: &mut Page, message: &Message, part: &Struct) {
                     default(field)
                 ));
             }
+
             flexible.guard(page, |page| match tagged.is_empty() {
                 true => page.line("r.skip_tagged_fields()?;"),
                 false => read_tags(page, flexible.versions(part), &tagged),
             });
+
             let names: Vec<String> = part.fields.iter().map(|field| ident(&field.name)).collect();
             wrapped(page, "Ok(Self {", &names, "})");
         },
@@ -94,6 +97,7 @@ fn read_value(field: &Field, flexible: Flexible) -> String {
             scalar => format!("r.read_{}()?", scalar_name(scalar)),
         }
     };
+
     match field
         .nullable
         .and_then(|nullable| condition(nullable, field.versions))

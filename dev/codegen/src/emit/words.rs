@@ -81,6 +81,7 @@ pub(super) fn rust_type(field: &Field) -> String {
         Base::Records => "RecordBytes",
         Base::Struct(name) => name,
     };
+
     let inner = if field.array {
         format!("Vec<{base}>")
     } else {
@@ -116,6 +117,7 @@ pub(super) fn default(field: &Field) -> String {
         (Base::Struct(name), _) => format!("{name}::default()"),
         _ => "0".to_owned(),
     };
+
     if field.nullable.is_some() {
         format!("Some({value})")
     } else {

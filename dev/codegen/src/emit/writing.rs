@@ -20,6 +20,7 @@ pub(super) fn write(page: &mut Page, message: &Message, part: &Struct) {
                     Some(when) => write_in_some_versions(page, message, field, flexible, &when),
                 }
             }
+
             let mut tagged: Vec<&Field> = part
                 .fields
                 .iter()
@@ -83,6 +84,7 @@ fn write_tags(page: &mut Page, message: &Message, versions: Versions, tagged: &[
         "];",
     );
     page.line("put_tag_count(s, &set);");
+
     for (i, field) in tagged.iter().enumerate() {
         let tag = field.tag.expect("the caller has chosen these");
         let value = match &field.base {
@@ -112,6 +114,7 @@ fn write_value(message: &Message, field: &Field, flexible: Flexible) -> Vec<Stri
     };
     let nullable = field.nullable.is_some();
     let mut lines = Vec::new();
+
     if let Some(when) = field
         .nullable
         .and_then(|allowed| condition(allowed, field.versions))
@@ -123,6 +126,7 @@ fn write_value(message: &Message, field: &Field, flexible: Flexible) -> Vec<Stri
         ));
         lines.push("}".to_owned());
     }
+
     lines.push(match (field.array, &field.base) {
         (true, Base::Struct(_)) if nullable => {
             format!("put_nullable_structs(s, {this}.as_deref(), {flexible}, v)?;")
@@ -166,6 +170,7 @@ fn is_set(field: &Field) -> String {
     if field.default == Default::Null {
         return format!("{this}.is_some()");
     }
+
     let is_set = |this: &str| match (&field.base, field.default) {
         _ if field.array => format!("!{this}.is_empty()"),
         (Base::String | Base::Bytes | Base::Records, _) => format!("!{this}.is_empty()"),
@@ -177,6 +182,7 @@ fn is_set(field: &Field) -> String {
         (_, Default::Number(number)) => format!("{this} != {}", integer(&field.base, number)),
         _ => format!("{this} != 0"),
     };
+
     if field.nullable.is_some() {
         return format!("{this}.as_ref().is_none_or(|x| {})", is_set("x"));
     }

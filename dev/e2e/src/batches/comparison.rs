@@ -106,6 +106,7 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
             "what was damaged on its way is sent again, also if that shows outside the CRC or in a flag",
         );
     }
+
     let batch = validate::one_batch(case.batch.clone()).ok()?;
     let is_compressed = batch.compression().ok()? != Compression::None;
     let was_marked = batch.timestamp_type() == TimestampType::LogAppendTime;
@@ -113,6 +114,7 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
     let reader = RecordReader::new(batch.header(), batch.body_slice(), usize::MAX).ok()?;
     let records: Result<Vec<_>, _> = reader.collect();
     let is_accepted = |verdict: &str| verdict.contains('@');
+
     match (kafka, ours, records) {
         ("-1", "87", _) if matches!(batch.records(usize::MAX), Err(Error::Inflate { .. })) => {
             Some("both the data and a record are broken, and Kafka reads further ahead")
@@ -129,12 +131,14 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
             let is_early = records
                 .iter()
                 .any(|record| record.timestamp < records::NO_TIMESTAMP);
+
             if !in_order && (kafka == "-1" && is_compressed || is_accepted(kafka) && !is_compressed)
             {
                 return Some(
                     "Kafka fails to give compressed records new offsets, and leaves wrong ones in others",
                 );
             }
+
             let has_odd_producer = batch.producer_id < ProducerId::NONE
                 || batch.has_producer_id() && batch.producer_epoch < ProducerEpoch(0);
             if kafka == "-1" && is_encoded_anew && (is_early || has_odd_producer) {
@@ -142,6 +146,7 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
                     "Kafka cannot write anew what is older than 1970, or has a producer that cannot be",
                 );
             }
+
             (is_accepted(kafka) && was_marked).then_some(
                 "without the mark of log append time, records have their own times again",
             )

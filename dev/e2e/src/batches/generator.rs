@@ -75,6 +75,7 @@ fn batch(random: &mut Random) -> Bytes {
     let mut plain = Vec::new();
     let mut latest = records::NO_TIMESTAMP;
     let base_timestamp = random.of(&[0, 1000, 1000, 1_600_000_000_000]);
+
     for index in 0..count {
         let delta = random.of(&[0, 1, 5, 300, -7]);
         latest = latest.max(base_timestamp + delta);
@@ -86,12 +87,14 @@ fn batch(random: &mut Random) -> Bytes {
             &mut plain,
         );
     }
+
     let compression = random.of(&Compression::ALL);
     let mut body = Vec::new();
     Codec::new(compression).compress(&plain, &mut body);
     if fault == Body {
         damage(random, &mut body);
     }
+
     let mut header =
         BatchHeader::read(&records::BatchBuilder::new(Compression::None).build()).unwrap();
     header.attributes = header.attributes.with_compression(compression);
@@ -101,10 +104,12 @@ fn batch(random: &mut Random) -> Bytes {
     if fault == Header {
         mistake(random, &mut header);
     }
+
     header.set_crc(&body);
     if fault == Place {
         misplace(random, &mut header);
     }
+
     let mut batch = [&header.to_bytes()[..], &body].concat();
     match fault {
         Flip => {
@@ -208,6 +213,7 @@ fn record(
         },
         &mut body,
     );
+
     let key = if random.one_in(4) {
         None
     } else {
@@ -218,6 +224,7 @@ fn record(
     } else {
         Some(&b"a value of some length"[..random.below(23)])
     };
+
     for (part, wrong) in [(key, 2), (value, 3)] {
         let length = part.map_or(-1, |part| part.len() as i64);
         number(
@@ -230,6 +237,7 @@ fn record(
         );
         body.extend_from_slice(part.unwrap_or_default());
     }
+
     let headers = random.of(&[0, 0, 1, 2]);
     number(
         if fault == 4 {
@@ -239,11 +247,13 @@ fn record(
         },
         &mut body,
     );
+
     for _ in 0..headers {
         number(if fault == 5 { -1 } else { 1 }, &mut body);
         body.push(b'h');
         number(if fault == 6 { 9 } else { -1 }, &mut body);
     }
+
     match fault {
         7 => body.push(0),
         8 => drop(body.pop()),
@@ -251,6 +261,7 @@ fn record(
         9 => body.splice(1..2, [0xff; 12]).for_each(drop),
         _ => {}
     }
+
     let length = body.len() as i64;
     number(
         if fault == 10 {

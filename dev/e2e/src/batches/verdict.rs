@@ -43,6 +43,7 @@ impl Judge {
         self.partitions[index] += 1;
         let topic = format!("{}{topic}", self.prefix);
         let before = now_ms();
+
         // A partition that was just created may not be known everywhere.
         let answer = eventually("the partition", || {
             let answer = self.wire.produce(&topic, partition, batch.clone());
@@ -52,12 +53,14 @@ impl Judge {
             ];
             (!not_yet.contains(&ErrorCode(answer.error_code))).then_some(answer)
         });
+
         if answer.error_code != 0 {
             return Judged {
                 verdict: answer.error_code.to_string(),
                 stored: None,
             };
         }
+
         // What the broker's clock says differs each time.
         let time = |timestamp: i64| {
             if timestamp >= before {
@@ -66,6 +69,7 @@ impl Judge {
                 timestamp.to_string()
             }
         };
+
         let stored = self
             .wire
             .fetch(&topic, partition, 0)
@@ -83,6 +87,7 @@ impl Judge {
             let found = self.wire.list_offset(&topic, partition, asked);
             verdict.push_str(&format!(" {}@{}", found.offset, time(found.timestamp)));
         }
+
         Judged {
             verdict,
             stored: Some(stored),

@@ -63,6 +63,7 @@ fn requests_that_share_a_write_are_checked_one_by_one() {
     admin.create("open", 1);
     admin.create("secret", 1);
     create_acls(&mut admin, vec![acl("ALLOW producer WRITE TOPIC open")]);
+
     let topics = ["open", "secret", "open", "missing", "secret"];
     let frames = topics.map(|topic| {
         producer
@@ -70,6 +71,7 @@ fn requests_that_share_a_write_are_checked_one_by_one() {
             .1
     });
     producer.send_bytes(&frames.concat());
+
     let codes = topics.map(|_| {
         producer.receive::<ProduceRequest>(12).1.responses[0].partition_responses[0].error_code
     });
@@ -92,6 +94,7 @@ fn a_pattern_matches_only_topics_that_the_member_may_describe() {
             acl("ALLOW consumer READ GROUP g"),
         ],
     );
+
     let mut heartbeat = ConsumerGroupHeartbeatRequest {
         group_id: text("g"),
         member_id: text("m"),
@@ -100,6 +103,7 @@ fn a_pattern_matches_only_topics_that_the_member_may_describe() {
         topic_partitions: Some(Vec::new()),
         ..Default::default()
     };
+
     let assigned = eventually("the pattern has matched", || {
         let response = consumer.latest(&heartbeat);
         heartbeat.member_epoch = response.member_epoch;
@@ -131,6 +135,7 @@ fn a_streams_group_gets_its_topics_only_if_its_member_may_create_them() {
             acl("ALLOW member READ GROUP g+"),
         ],
     );
+
     let heartbeat = |wire: &mut Wire, group: &str| {
         let mut topology = topology("input");
         add(&mut topology.subtopologies[0].state_changelog_topics).name =
@@ -148,6 +153,7 @@ fn a_streams_group_gets_its_topics_only_if_its_member_may_create_them() {
         });
         format!("{:?}", response.status)
     };
+
     let exists = |wire: &mut Wire, name: &str| {
         let all = wire
             .latest(&MetadataRequest {
@@ -188,6 +194,7 @@ fn a_token_is_seen_by_its_owner_in_each_version_and_removed_when_it_has_expired(
             [&token.hmac]
         );
         assert_eq!(other.ask(version, &all).tokens, []);
+
         let expire = ExpireDelegationTokenRequest {
             hmac: token.hmac,
             expiry_time_period_ms: 0,

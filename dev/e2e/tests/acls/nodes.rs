@@ -27,6 +27,7 @@ fn a_forwarded_request_is_judged_for_its_client_and_only_a_node_can_forward() {
             acl("ALLOW node CLUSTER_ACTION CLUSTER kafka-cluster"),
         ],
     );
+
     let forward = |sender: &str, principal: &'static [u8], host: u8| {
         let frame = encode_request(1, None, &create_topic("t"), 7)
             .unwrap()
@@ -42,6 +43,7 @@ fn a_forwarded_request_is_judged_for_its_client_and_only_a_node_can_forward() {
             .map(|data| decode_response::<CreateTopicsRequest>(data, 7).unwrap().1);
         ErrorCode(inner.map_or(response.error_code, |inner| inner.topics[0].error_code))
     };
+
     let a = b"\0\0\x05User\x02a\0\0";
     let b = b"\0\0\x05User\x02b\0\0";
     assert_eq!(
@@ -139,6 +141,7 @@ fn a_controller_answers_only_super_users_until_it_has_the_acls() {
             ("controller.quorum.voters", &*voters),
             ("allow.everyone.if.no.acl.found", "true"),
         ];
+
         let shared = settings()
             .filter(|(key, _)| !key.contains("inter.broker") && !key.contains(".users.plain"));
         TestBroker::in_folder(formatted(id as i32), &shared.chain(own).collect::<Vec<_>>()).unwrap()
@@ -150,6 +153,7 @@ fn a_controller_answers_only_super_users_until_it_has_the_acls() {
         let request = DescribeUserScramCredentialsRequest::default();
         let mut waiting = log_in(tools, "nobody");
         waiting.send(0, &request);
+
         let for_super_user = log_in(tools, "admin").ask(0, &request).error_code;
         let is_early = waiting.has_bytes_within(Duration::from_millis(100));
         let _nodes = (start(2), first.join().unwrap());

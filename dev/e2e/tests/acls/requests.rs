@@ -69,6 +69,7 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                 ) = (4711, 0, 0);
                 header.attributes.0 |= 1 << 4;
             });
+
             for (id, records) in [
                 (None, batch(&["x"])),
                 (Some("open-id"), transactional.clone()),
@@ -96,6 +97,7 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                     item.topic_id = topic.id;
                     name!(item.topic, topic, partitions).fetch_offset = 1 << 40;
                 }
+
                 // Whether an unknown broker that may fetch learns of missing topics is no matter of ACLs.
                 request
                     .topics
@@ -123,6 +125,7 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                 include_topic_authorized_operations: version >= 8,
             };
             visit.send(&all);
+
             let item = |name: Option<&str>, topic_id| metadata::request::MetadataRequestTopic {
                 name: name.map(text),
                 topic_id,
@@ -134,16 +137,19 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                 topics: Some(named.collect()),
                 ..all.clone()
             };
+
             // That user would create the missing topic.
             if visit.user != "producer" {
                 visit.send(&named);
             }
+
             if version >= 4 {
                 visit.send(&MetadataRequest {
                     allow_auto_topic_creation: false,
                     ..named
                 });
             }
+
             if version >= 12 {
                 visit.send(&MetadataRequest {
                     topics: Some(topics.iter().map(|topic| item(None, topic.id)).collect()),
@@ -175,6 +181,7 @@ fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Op
             send!(visit, $request { $($field: $value),* }, resources, |item, (kind, name)| in $resources => (item.resource_type, item.resource_name) = (kind, text(name)))
         };
     }
+
     match key {
         ApiKey::CreateTopics => {
             send!(visit, CreateTopicsRequest { validate_only: true }, topics, |item, name| in ["open", "secret", "open-new", "secret-new"] => {
@@ -245,6 +252,7 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
         .map(Text::from)
         .to_vec()
     };
+
     let subscriptions = [&["open"][..], &["open", "secret"]].map(|names| Some(texts(names)));
     match key {
         ApiKey::FindCoordinator => {
@@ -491,6 +499,7 @@ fn share_state(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Optio
             })
         };
     }
+
     match key {
         ApiKey::InitializeShareGroupState => state!(InitializeShareGroupStateRequest),
         ApiKey::ReadShareGroupState => state!(ReadShareGroupStateRequest),

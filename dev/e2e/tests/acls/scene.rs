@@ -74,6 +74,7 @@ pub(super) fn prepare(admin: &mut Wire) -> [Topic; 4] {
             id: Uuid::from_u128(78),
         },
     ];
+
     for (key_type, key) in [
         (0, "g".to_owned()),
         (1, "t".to_owned()),
@@ -88,6 +89,7 @@ pub(super) fn prepare(admin: &mut Wire) -> [Topic; 4] {
             admin.latest(&find).coordinators[0].error_code
         });
     }
+
     for (group, topic) in [
         ("open-group", "open"),
         ("open-group", "secret"),
@@ -98,10 +100,12 @@ pub(super) fn prepare(admin: &mut Wire) -> [Topic; 4] {
             admin.ask(8, &commit).topics[0].partitions[0].error_code
         });
     }
+
     for topic in ["open", "secret"] {
         join_groups(admin, topic);
         begin_transaction(admin, &format!("{topic}-running"));
     }
+
     let token = CreateDelegationTokenRequest {
         owner_principal_type: Some(text("User")),
         owner_principal_name: Some(text("open-user")),
@@ -135,6 +139,7 @@ fn join_groups(admin: &mut Wire, topic: &str) {
             .assignment
             .filter(|assignment| !assignment.topic_partitions.is_empty())
     });
+
     let mut share = ShareGroupHeartbeatRequest {
         group_id: text(&format!("open-sharers-of-{topic}")),
         member_id: member_id.clone(),
@@ -148,6 +153,7 @@ fn join_groups(admin: &mut Wire, topic: &str) {
             .assignment
             .filter(|assignment| !assignment.topic_partitions.is_empty())
     });
+
     let streams = StreamsGroupHeartbeatRequest {
         group_id: text(&format!("open-streams-of-{topic}")),
         member_id,
@@ -188,6 +194,7 @@ fn begin_transaction(admin: &mut Wire, id: &str) {
         let topic = add(&mut request.v3_and_below_topics);
         (topic.name, topic.partitions) = (text(name), vec![0]);
     }
+
     until_done("a transaction", || {
         admin.ask(3, &request).results_by_topic_v3_and_below[0].results_by_partition[0]
             .partition_error_code
@@ -210,6 +217,7 @@ fn allow_users(admin: &mut Wire) {
             acl(&format!("ALLOW {user} {right} {name}"))
         }));
     }
+
     let count = acls.len();
     create_acls(admin, acls);
     let all = DescribeAclsRequest {

@@ -76,12 +76,14 @@ fn outline<'a>(lines: &mut impl Iterator<Item = &'a str>) -> String {
             parts.push(outline(lines));
             continue;
         }
+
         let Some((field, mut value)) = line.split_once(": ") else {
             continue;
         };
         if value == "Some(" && NAMES.contains(&field) {
             value = lines.next().unwrap().trim().trim_end_matches(',');
         }
+
         if NAMES.contains(&field) && (value.starts_with("\"open") || value.starts_with("\"secret"))
         {
             fields.push(
@@ -103,6 +105,7 @@ fn outline<'a>(lines: &mut impl Iterator<Item = &'a str>) -> String {
             );
         }
     }
+
     parts.retain(|part| !part.is_empty());
     parts.sort();
     fields.extend(parts.iter().map(|part| format!("({part})")));
@@ -120,6 +123,7 @@ fn advertised(address: SocketAddr) -> Vec<(ApiKey, i16)> {
             .filter(move |version| key.stable_versions().contains(version))
             .map(move |version| (key, version))
     });
+
     // Controllers agree with each other by requests of their own, in an Envelope.
     let of_kafkas_quorum = [
         ApiKey::Vote,
@@ -165,6 +169,7 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
             .map(|(user, _)| *user)
             .filter(|user| !is_controller || *user != "node");
         let mut wires: Vec<_> = users.map(|user| (user, log_in(address, user))).collect();
+
         for versions in apis.chunk_by(|a, b| a.0 == b.0) {
             for (user, wire) in &mut wires {
                 let mut by_answer = BTreeMap::<_, Vec<i16>>::new();
@@ -178,6 +183,7 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
                         .enumerate()
                         .for_each(|answer| by_answer.entry(answer).or_default().push(api.1));
                 }
+
                 for (answer, these) in by_answer {
                     lines
                         .entry((is_controller, versions[0].0, answer))
@@ -189,6 +195,7 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
             }
         }
     }
+
     let mut text = String::new();
     for ((is_controller, key, (request, answer)), senders) in lines {
         let listener = if is_controller {
@@ -228,6 +235,7 @@ fn every_api_answers_restricted_users_as_kafka_does() {
             .map(|line| format!("{sign} {line}"))
             .collect::<Vec<_>>()
     };
+
     let differences = [
         lacking('-', &recorded, &found),
         lacking('+', &found, &recorded),

@@ -27,6 +27,7 @@ pub(super) fn evaluate(expression: &str, earlier: &Scrape, now: &Scrape) -> Vect
     if let Some((left, right)) = expression.rsplit_once(" or ") {
         return of(right).into_iter().chain(of(left)).collect();
     }
+
     if let Some((left, right)) = expression.rsplit_once(" and ") {
         let right = of(right);
         return of(left)
@@ -34,6 +35,7 @@ pub(super) fn evaluate(expression: &str, earlier: &Scrape, now: &Scrape) -> Vect
             .filter(|(labels, _)| right.contains_key(labels))
             .collect();
     }
+
     type Comparison = fn(&f64, &f64) -> bool;
     let comparisons: [(&str, Comparison); 4] = [
         (" == ", f64::eq),
@@ -41,6 +43,7 @@ pub(super) fn evaluate(expression: &str, earlier: &Scrape, now: &Scrape) -> Vect
         (" > ", f64::gt),
         (" < ", f64::lt),
     ];
+
     for (operator, holds) in comparisons {
         if let Some((left, bound)) = expression.rsplit_once(operator) {
             let bound = bound.parse().unwrap();
@@ -50,6 +53,7 @@ pub(super) fn evaluate(expression: &str, earlier: &Scrape, now: &Scrape) -> Vect
                 .collect();
         }
     }
+
     if let Some((left, right)) = expression.rsplit_once(" / ") {
         return combine(of(left), &of(right), |left, right| left / right);
     }
@@ -59,6 +63,7 @@ pub(super) fn evaluate(expression: &str, earlier: &Scrape, now: &Scrape) -> Vect
     else {
         return select(expression, now);
     };
+
     let aggregate = |fold: fn(f64, f64) -> f64| {
         of(argument)
             .into_values()
@@ -67,6 +72,7 @@ pub(super) fn evaluate(expression: &str, earlier: &Scrape, now: &Scrape) -> Vect
             .into_iter()
             .collect()
     };
+
     match (
         function,
         argument

@@ -16,6 +16,7 @@ fn start_cluster(protocol: &str, settings: &[(&str, &str)]) -> [TestBroker; 3] {
         fs::create_dir(folder.path().join("data")).unwrap();
         let identity = format!("version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id={id}\n");
         fs::write(folder.path().join("data/meta.properties"), identity).unwrap();
+
         let controller = ports
             .get(id - 1)
             .map(|port| format!(",CONTROLLER://127.0.0.1:{port}"));
@@ -62,6 +63,7 @@ fn check_replication(nodes: &[TestBroker; 3]) {
         ..Default::default()
     };
     assert_eq!(nodes[2].connect().ask(7, &create).topics[0].error_code, 0);
+
     let produce = ProduceRequest {
         timeout_ms: 20_000,
         ..produce_request("t", 0, batch(&["x"]))
@@ -99,6 +101,7 @@ fn nodes_know_each_other_by_certificates() {
     ];
     let nodes = start_cluster("SSL", &settings);
     check_replication(&nodes);
+
     // The broker itself tries a change, although the controller stores it.
     let foreign = write(
         "foreign.pem",

@@ -80,6 +80,7 @@ pub(super) fn identity_provider(key_id: Arc<AtomicU8>) -> String {
                 ),
                 _ => (503, String::new()),
             };
+
             let _ = write!(
                 stream,
                 "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}",
@@ -102,12 +103,14 @@ fn only_a_valid_token_of_the_provider_is_accepted() {
         (1..=600_000).contains(&lifetime),
         "the session ends with the token"
     );
+
     let good = token(1, 1, "kafka", 600);
     let unsigned = format!(
         "{}.{}.",
         URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#),
         good.split('.').nth(1).unwrap()
     );
+
     for (token, expected) in [
         (
             token(1, 2, "kafka", 600),
@@ -188,6 +191,7 @@ fn groups_count_only_if_their_claim_is_named_and_change_with_each_token() {
         ),
         ("super.users", "User:ANONYMOUS;Group:root"),
     ];
+
     let token_with = |claim: &str, value: serde_json::Value| {
         sign(
             1,
@@ -195,6 +199,7 @@ fn groups_count_only_if_their_claim_is_named_and_change_with_each_token() {
             json!({"iss": "issuer", "aud": "kafka", "sub": "ann", "exp": now_ms() / 1000 + 600, claim: value}),
         )
     };
+
     for own in [
         &[][..],
         &[(
@@ -212,6 +217,7 @@ fn groups_count_only_if_their_claim_is_named_and_change_with_each_token() {
             let response = wire.latest(&DescribeUserScramCredentialsRequest { users: None });
             assert_eq!(response.error_code == 0, expected, "{group} {own:?}");
         }
+
         let linked = log_in(
             &broker,
             &token_with("_claim_names", json!({"groups": "src1"})),

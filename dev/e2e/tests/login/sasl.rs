@@ -67,6 +67,7 @@ fn a_wrong_password_and_an_unknown_user_get_the_same_late_response() {
         assert_eq!(attempt(&mut wire, "ann", "secret-a"), Ok(0));
         assert!(is_served(&mut wire));
     }
+
     assert!(
         scram(
             &mut connect(&broker),
@@ -177,6 +178,7 @@ fn the_first_handshake_is_followed_by_bare_frames() {
             .error_code,
             0
         );
+
         let (first, mut client) = started.unwrap();
         let mut next = Some(first);
         while let Some(message) = next {
@@ -197,6 +199,7 @@ fn a_session_is_renewed_only_by_the_same_user_and_mechanism() {
         assert_eq!(plain(&mut wire, "ann", "secret-a"), Ok(3_600_000));
         wire
     });
+
     // The response to a request in flight comes first.
     let produce = same.prepare(9, &produce_request("t", 0, batch(&["x"]))).1;
     let handshake = same
@@ -213,6 +216,7 @@ fn a_session_is_renewed_only_by_the_same_user_and_mechanism() {
         0
     );
     same.receive::<SaslHandshakeRequest>(1);
+
     let renewed = same.ask(
         2,
         &SaslAuthenticateRequest {
@@ -261,6 +265,7 @@ fn a_delegation_token_stands_for_its_owner_until_it_expires() {
     };
     let token = owner.ask(2, &create);
     assert_eq!((token.error_code, &*token.principal_name), (0, "ann"));
+
     let password = STANDARD.encode(&token.hmac);
     let log_in = |password: &str, is_token| {
         let mut wire = connect(&broker);
@@ -270,6 +275,7 @@ fn a_delegation_token_stands_for_its_owner_until_it_expires() {
     let (mut delegate, lifetime) =
         eventually("the token is known", || log_in(&password, true).ok());
     assert!((1..=600_000).contains(&lifetime));
+
     let refused = ErrorCode(delegate.ask(2, &create).error_code);
     assert_eq!(refused, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     assert!(log_in(&password, false).is_err() && log_in("other", true).is_err());
@@ -290,12 +296,14 @@ fn users_of_plain_come_from_a_jaas_file_or_change_at_run_time() {
         format!("KafkaServer {{\r\n  {PLAIN_MODULE}\r\n  user_eve=\"secret-e\";\r\n}};\r\n"),
     )
     .unwrap();
+
     let settings = [
         ("sasl.enabled.mechanisms", "PLAIN"),
         ("mainstem.jaas.file", path.to_str().unwrap()),
     ];
     let broker = try_start("SASL_PLAINTEXT", &settings).unwrap();
     plain(&mut connect(&broker), "eve", "secret-e").unwrap();
+
     let error = alter(
         &mut broker.connect(),
         "1",

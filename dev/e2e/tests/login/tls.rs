@@ -26,6 +26,7 @@ impl Secured {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("broker.pem");
         fs::write(&path, authority.issue("broker", |_| ())).unwrap();
+
         // As a properties file gives it, if its lines end in backslashes.
         let trusted = authority.pem().replace('\n', " ");
         let stores = [
@@ -114,6 +115,7 @@ fn records_of_any_size_pass_unchanged() {
             ("socket.send.buffer.bytes", "50000"),
         ]);
         secured.broker.connect().create("t", 1);
+
         let connection = secured.open_as(None).unwrap();
         let sizes = [
             1, 16_250, 16_384, 3, 65_500, 300_000, 7, 1_000_000, 70_000, 2,
@@ -137,6 +139,7 @@ fn records_of_any_size_pass_unchanged() {
                 );
             }
         });
+
         let mut read = Vec::new();
         while read.len() < values.len() {
             let mut response = secured.ask(
@@ -169,6 +172,7 @@ fn a_client_needs_a_valid_certificate_of_a_trusted_issuer() {
             let error = secured.open_as(Some(identity)).unwrap_err();
             assert!(error.contains("refused the client certificate"), "{error}");
         }
+
         assert_eq!(metric(&secured.broker, "_failed_authentication_total"), 3.0);
         match secured.open_as(None) {
             Ok(_) => assert_eq!(mode, "requested"),
@@ -193,6 +197,7 @@ fn the_rules_turn_a_certificate_into_a_principal() {
         ),
         ("super.users", "User:ann"),
     ]);
+
     let open = |name: Option<&str>| {
         secured.open_as(name.map(|name| secured.authority.issue(name, |_| ())))
     };
@@ -295,6 +300,7 @@ fn a_key_store_is_tried_before_its_setting_changes() {
             path.to_str().unwrap(),
         )
     };
+
     let other_key =
         KeyPair::generate().unwrap().serialize_pem() + &authority.issue("broker", |_| ());
     for (content, expected) in [
@@ -310,6 +316,7 @@ fn a_key_store_is_tried_before_its_setting_changes() {
         let error = set(&content).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
+
     set(&authority.issue("broker", until(2300))).unwrap();
     wait_for_metric(&secured.broker, EXPIRY, seconds(2300));
     secured.broker.restart();
@@ -329,6 +336,7 @@ fn settings_that_cannot_work_stop_the_start() {
         &[("ssl.keystore.location", "/no/such.jks")],
         "cannot read /no/such.jks",
     );
+
     for (setting, expected) in [
         (
             ("ssl.client.auth", "required"),

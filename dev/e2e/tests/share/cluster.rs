@@ -22,6 +22,7 @@ fn nodes(count: usize) -> Cluster {
             .map(|(key, value)| (*key, (*value).to_owned()))
             .collect()
     };
+
     let cluster = Cluster::with(count, own);
     // The controller notices at once that a node has gone only if it was connected to it.
     let watched = format!("mainstem_controller_watched_brokers {}", count - 1);
@@ -135,6 +136,7 @@ fn a_group_is_created_again_after_its_coordinator_has_loaded_a_compacted_log() {
     cluster.create("__share_group_state", &[1], &[("min.insync.replicas", "1")]);
     cluster.create("t", &[1], &[]);
     append(&cluster, 1, &["a"]);
+
     let mut wire = cluster.connect(2);
     let deliver_and_delete = |cluster: &Cluster, member| {
         let mut wire = cluster.connect(2);

@@ -15,6 +15,7 @@ pub(super) fn dead_letters(wire: &mut Wire) -> Vec<String> {
         })
     };
     let mut found = Vec::new();
+
     for batch in Batches::new(
         wire.fetch("dlq.g", 0, 0)
             .records
@@ -37,6 +38,7 @@ pub(super) fn dead_letters(wire: &mut Wire) -> Vec<String> {
                     .map(|header| header.key_text())
                     .eq(names.map(|name| format!("__dlq.errors.{name}")))
             );
+
             let parts = [record.key, record.value]
                 .into_iter()
                 .chain(record.headers.map(|header| header.value));
@@ -56,12 +58,14 @@ fn rejected_and_exhausted_records_are_copied_as_far_as_they_fit() {
     for (key, value) in [("a", "1"), ("b", &"2".repeat(1000)), ("c", "3"), ("d", "4")] {
         compaction::put(&mut wire, "t", key, Some(value));
     }
+
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();
     consumer.acknowledge(0, &[REJECT, REJECT, RELEASE, ACCEPT]);
     assert_eq!(consumer.fetch(), [(2, 2, 2)]);
     consumer.acknowledge(2, &[RELEASE]);
     wait_for_progress(&mut wire, (4, 0));
+
     let expected = [
         "a 1 t 0 0 g 1 Offset rejected by client.",
         "null null t 0 1 g 1 Offset rejected by client.",
@@ -93,6 +97,7 @@ fn a_queue_that_is_not_allowed_gets_nothing_and_that_is_counted() {
     wire.append("t", 0, &["a", "b", "c", "d"]);
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();
+
     let mut reject = |wire: &mut Wire, offset| {
         consumer.acknowledge(offset, &[REJECT]);
         wait_for_progress(wire, (offset + 1, 3 - offset));
@@ -109,12 +114,14 @@ fn a_queue_that_is_not_allowed_gets_nothing_and_that_is_counted() {
         ("errors.deadletterqueue.topic.name.prefix", "other."),
     );
     assert_eq!(reject(&mut wire, 2), 3.0, "the name lacks the prefix");
+
     for level in [0, 1] {
         assert_eq!(
             features::update(&mut wire, &[("share.version", level)]),
             Ok(())
         );
     }
+
     assert_eq!(
         reject(&mut wire, 3),
         3.0,
@@ -130,10 +137,12 @@ fn a_record_that_the_queue_refuses_takes_no_other_with_it() {
     compaction::put(&mut wire, "t", "a", Some("1"));
     wire.append("t", 0, &["without a key"]);
     compaction::put(&mut wire, "t", "c", Some("3"));
+
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();
     consumer.acknowledge(0, &[REJECT; 3]);
     wait_for_progress(&mut wire, (3, 0));
+
     let expected = [
         "a 1 t 0 0 g 1 Offset rejected by client.",
         "c 3 t 0 2 g 1 Offset rejected by client.",

@@ -16,6 +16,7 @@ fn a_node_with_default_settings_keeps_acknowledgements_over_a_restart() {
     wire.create("t", 1);
     configure(&mut wire, &[EARLIEST]);
     wire.append("t", 0, &["a", "b", "c", "d", "e"]);
+
     let mut consumer = Consumer::join(&broker, "a");
     assert_eq!(consumer.fetch(), [(0, 4, 1)]);
     assert_eq!(consumer.values.len(), 5);
@@ -43,6 +44,7 @@ fn a_group_begins_where_its_setting_says_and_stores_that_at_once() {
             batch_of(BatchBuilder::new(Compression::None), &[old]),
         );
         wire.append("t", 0, &["recent"]);
+
         let mut consumer = Consumer::join(&broker, "a");
         consumer.limits.max_records = 0;
         assert_eq!(consumer.fetch_once(), Ok(vec![]));
@@ -64,6 +66,7 @@ fn a_member_gets_what_is_left_of_its_quota_and_then_nothing() {
     for _ in 0..5 {
         wire.append("t", 0, &["x".repeat(4000).as_str()]);
     }
+
     let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
     let set_quota =
         |value| quotas::set(&broker, &[("client-id", None)], "consumer_byte_rate", value);
@@ -75,6 +78,7 @@ fn a_member_gets_what_is_left_of_its_quota_and_then_nothing() {
         assert!(response.throttle_time_ms > 0);
         assert_eq!(consumer.read(response), Ok(expected));
     }
+
     set_quota(None);
     assert_eq!(
         Consumer::join(&broker, "c").fetch(),
@@ -90,6 +94,7 @@ fn members_share_a_partition_within_their_limits() {
     for _ in 0..12 {
         wire.append("t", 0, &[value.as_str(), &value]);
     }
+
     let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
     a.limits.max_records = 3;
     assert_eq!((a.fetch(), a.values.len()), (vec![(0, 3, 1)], 4));
@@ -111,6 +116,7 @@ fn members_share_a_partition_within_their_limits() {
     assert_eq!(b.try_acknowledge(4, &[9]), ErrorCode::INVALID_REQUEST);
     b.acknowledge(4, &[ACCEPT]);
     assert_eq!(progress(&mut wire), [(0, 23)]);
+
     let metrics = scrape(&broker);
     assert_eq!(
         metrics[r#"kafka_sharegroup_lag{group="g",topic="t",partition="0"}"#],
@@ -138,6 +144,7 @@ fn a_waiting_fetch_gets_what_is_produced_released_or_left_behind() {
         let response = consumer.wire.receive::<ShareFetchRequest>(2).1;
         consumer.read(response).unwrap()
     };
+
     let mut produce = || {
         wire.append("t", 0, &["small"]);
         wire.append("t", 0, &[&"x".repeat(1000)]);
@@ -147,6 +154,7 @@ fn a_waiting_fetch_gets_what_is_produced_released_or_left_behind() {
         wait(&mut b, 1, &mut || a.acknowledge(0, &[RELEASE])),
         [(0, 0, 2)]
     );
+
     let mut a = Some(a);
     assert_eq!(wait(&mut b, 1, &mut || a = None), [(1, 1, 2)]);
 }
@@ -173,6 +181,7 @@ fn a_fetch_acknowledges_and_one_that_renews_gets_no_records() {
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();
     wire.append("t", 0, &["b"]);
+
     let mut fetch = |kind, limits: ShareFetchRequest| {
         consumer.limits = limits;
         let mut request = consumer.next_fetch();
@@ -184,6 +193,7 @@ fn a_fetch_acknowledges_and_one_that_renews_gets_no_records() {
         request.topics[0].partitions[0]
             .acknowledgement_batches
             .push(batch);
+
         let response = consumer.wire.latest(&request);
         assert_eq!(response.acquisition_lock_timeout_ms, 600_000);
         (
@@ -191,6 +201,7 @@ fn a_fetch_acknowledges_and_one_that_renews_gets_no_records() {
             consumer.read(response).unwrap(),
         )
     };
+
     let renewal = ShareFetchRequest {
         is_renew_ack: true,
         max_bytes: 0,
@@ -202,6 +213,7 @@ fn a_fetch_acknowledges_and_one_that_renews_gets_no_records() {
         fetch(RENEW, renewal),
         (ErrorCode::INVALID_RECORD_STATE, vec![])
     );
+
     let plain = ShareFetchRequest {
         max_records: 10,
         max_wait_ms: 600_000,
@@ -221,12 +233,14 @@ fn sessions_are_counted_ordered_and_closed() {
         ErrorCode::SHARE_SESSION_NOT_FOUND
     );
     a.fetch();
+
     for epoch in [0, a.epoch + 1] {
         assert_eq!(
             a.acknowledge_in(epoch, 0, &[ACCEPT]),
             ErrorCode::INVALID_SHARE_SESSION_EPOCH
         );
     }
+
     let first = b.next_fetch();
     let cases = [
         (first.clone(), ErrorCode::SHARE_SESSION_LIMIT_REACHED),
@@ -259,6 +273,7 @@ fn sessions_are_counted_ordered_and_closed() {
             ErrorCode::INVALID_REQUEST,
         ),
     ];
+
     for (request, expected) in cases {
         assert_eq!(ErrorCode(wire.latest(&request).error_code), expected);
     }
@@ -275,6 +290,7 @@ fn deleted_and_compacted_records_are_passed_over() {
     for key in ["deleted", "deleted", "replaced", "kept"] {
         compaction::put(&mut wire, "t", key, Some("old"));
     }
+
     let mut consumer = Consumer::join(&broker, "a");
     assert_eq!(consumer.fetch(), [(0, 3, 1)]);
     wire.delete_records("t", 0, 2);
@@ -282,6 +298,7 @@ fn deleted_and_compacted_records_are_passed_over() {
     for setting in compaction::COMPACTED {
         compaction::set(&mut wire, compaction::TOPIC, "t", setting);
     }
+
     compaction::put(&mut wire, "t", "replaced", Some("new"));
     compaction::fill(&mut wire, "t");
     eventually("the log is compacted", || {
@@ -303,6 +320,7 @@ fn a_group_that_reads_committed_gets_no_aborted_and_no_open_transaction() {
         coordinator_keys: vec![id.clone()],
         ..Default::default()
     });
+
     for (value, end) in [
         ("aborted", Some(false)),
         ("committed", Some(true)),
@@ -332,6 +350,7 @@ fn a_group_that_reads_committed_gets_no_aborted_and_no_open_transaction() {
             (wire.ask(12, &produce).responses[0].partition_responses[0].error_code == 0)
                 .then_some(())
         });
+
         let Some(committed) = end else { break };
         let end = EndTxnRequest {
             transactional_id: id.clone(),
@@ -343,6 +362,7 @@ fn a_group_that_reads_committed_gets_no_aborted_and_no_open_transaction() {
             (wire.ask(5, &end).error_code == 0).then_some(())
         });
     }
+
     let mut consumer = Consumer::join(&broker, "a");
     assert_eq!(
         (consumer.fetch(), &consumer.values[..]),

@@ -77,6 +77,7 @@ fn the_next_member_reads_from_where_an_administrator_has_put_the_group() {
         (delete_offsets, 0),
         (delete_group, 0),
     ];
+
     for (change, first) in changes {
         let (broker, mut wire) = start(&[], &[EARLIEST]);
         wire.append("t", 0, &["a", "b", "c"]);
@@ -139,6 +140,7 @@ fn altering_offsets_creates_the_group_and_refuses_what_is_not_there() {
         delete_offsets(&mut wire),
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
+
     for (offset, lag) in [(2, 1), (9, 0), (-1, -1)] {
         assert_eq!(
             (alter(&mut wire, 0, offset), progress(&mut wire)),
@@ -164,6 +166,7 @@ fn a_group_is_described_and_reads_a_new_partition_from_its_beginning() {
     wire.append("t", 1, &["a"]);
     join(&mut wire, "a", 2);
     assert_eq!(progress(&mut wire), [(-1, -1), (0, 1)]);
+
     let request = ShareGroupDescribeRequest {
         group_ids: vec![text("g"), text("other")],
         ..Default::default()
@@ -178,11 +181,13 @@ fn a_group_is_described_and_reads_a_new_partition_from_its_beginning() {
         [0, 1]
     );
     assert_eq!(ErrorCode(other.error_code), ErrorCode::GROUP_ID_NOT_FOUND);
+
     let listed = wire.latest(&ListGroupsRequest::default()).groups.remove(0);
     assert_eq!(
         (&*listed.group_type, &*listed.protocol_type),
         ("share", "share")
     );
+
     let commit = wire.ask(9, &commit_request("g", "t", 0, 1));
     assert_eq!(
         ErrorCode(commit.topics[0].partitions[0].error_code),

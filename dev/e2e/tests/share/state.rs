@@ -33,6 +33,7 @@ fn the_state_survives_pruning() {
         ),
         ("share.coordinator.state.topic.prune.interval.ms", "20"),
     ];
+
     let (mut broker, mut wire) = start(&settings, &[EARLIEST]);
     wire.append("t", 0, &["x"; 9]);
     let mut consumer = Consumer::join(&broker, "a");
@@ -57,6 +58,7 @@ fn a_leader_that_another_one_has_fenced_confirms_nothing() {
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();
     consumer.acknowledge(1, &[ACCEPT]);
+
     let partitions = [0, 1]
         .map(|partition| PartitionData {
             partition,

@@ -155,6 +155,7 @@ fn without_verification_a_transaction_can_hang_until_an_administrator_aborts_it(
         ErrorCode::NONE
     );
     assert_eq!(committed(wire, "t"), ["plain"]);
+
     for (marker, code) in [
         (
             producer.marker("t", COMMIT),
@@ -182,6 +183,7 @@ fn a_deleted_topic_or_a_newer_epoch_keeps_no_transaction_from_ending() {
     for topic in ["t", "u", "gone"] {
         producer.write(wire, topic, "a");
     }
+
     let delete = DeleteTopicsRequest {
         topic_names: vec![text("gone")],
         timeout_ms: 30_000,
@@ -212,6 +214,7 @@ fn an_unused_id_is_forgotten() {
             "10",
         ),
     ]);
+
     let wire = &mut wire;
     let mut producer = Producer::start(wire, "p", V2);
     eventually("the id is forgotten", || {
@@ -221,6 +224,7 @@ fn an_unused_id_is_forgotten() {
         producer.send(wire, "t", "a"),
         ErrorCode::INVALID_PRODUCER_ID_MAPPING
     );
+
     let former = producer.id;
     assert_eq!(producer.init(wire), ErrorCode::NONE);
     assert_ne!(producer.id, former);

@@ -36,6 +36,7 @@ fn gaps_in_sequences_are_refused_and_repetitions_are_stored_once() {
             );
             assert_eq!(producer.add(wire, "t"), ErrorCode::NONE);
         }
+
         let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
         let none = ErrorCode::NONE;
         for (sequence, code) in [(5, gap), (0, none), (0, none), (2, gap), (1, none)] {
@@ -46,6 +47,7 @@ fn gaps_in_sequences_are_refused_and_repetitions_are_stored_once() {
                 "{sequence}"
             );
         }
+
         producer.finish(wire, COMMIT);
         assert_eq!(settled(wire, "t"), ["0", "1"]);
     }
@@ -60,6 +62,7 @@ fn unknown_producers_and_partitions_are_refused() {
     let mut nameless = producer.clone();
     invented.id += 1000;
     nameless.transactional_id = "nobody".to_owned();
+
     for mut stranger in [invented, nameless] {
         let codes = [
             stranger.add(wire, "t"),
@@ -68,6 +71,7 @@ fn unknown_producers_and_partitions_are_refused() {
         ];
         assert_eq!(codes, [ErrorCode::INVALID_PRODUCER_ID_MAPPING; 3]);
     }
+
     let expected = [
         ErrorCode::OPERATION_NOT_ATTEMPTED.0,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
@@ -97,6 +101,7 @@ fn without_a_coordinator_all_errors_are_retried() {
         assert_eq!(code_of(&response), ErrorCode::NOT_ENOUGH_REPLICAS);
         assert_eq!(response.responses[1].partition_responses[0].error_code, 0);
     }
+
     let end = EndTxnRequest {
         transactional_id: text("p"),
         ..Default::default()

@@ -134,6 +134,7 @@ fn many_producers_share_the_connections_between_brokers_and_follow_a_new_leader(
         }
     });
     nodes.remove(&3);
+
     let coordinator = &mut nodes[&2].connect();
     let leader = &mut nodes[&1].connect();
     for producer in &mut producers {

@@ -44,12 +44,14 @@ fn a_lost_marker_is_written_again_whatever_the_producer_does_next() {
                 cases.push((producer, end, next));
             }
         }
+
         scene.lose("t", |scene| {
             cases
                 .iter_mut()
                 .for_each(|(producer, end, _)| complete(scene, producer, *end));
         });
         assert_eq!(settled(&mut scene.leader(), "t"), expected, "{loss:?}");
+
         for (mut producer, end, next) in cases.into_iter().filter(|(.., next)| *next != "rests") {
             if next == "starts again" {
                 producer = Producer::start(
@@ -62,6 +64,7 @@ fn a_lost_marker_is_written_again_whatever_the_producer_does_next() {
             complete(&scene, &mut producer, !end);
             expected.extend((end == ABORT).then(|| "next".to_owned()));
         }
+
         assert_eq!(settled(&mut scene.leader(), "t"), expected, "{loss:?}");
         scene.wait_for_metric_of_leader("mainstem_transactions_lost_markers_total", 12.0);
     }

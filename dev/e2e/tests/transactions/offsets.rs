@@ -75,6 +75,7 @@ fn offsets_outside_of_a_transaction_are_refused() {
             code
         );
     }
+
     let zombie = Producer::start(wire, "p", V2);
     Producer::start(wire, "p", V2);
     assert_eq!(
@@ -98,6 +99,7 @@ fn each_partition_has_its_own_result() {
         topic.partitions[2].partition_index,
     ) = (3, 2);
     topic.partitions[1].committed_metadata = Some(text(&"x".repeat(5000)));
+
     let codes = eventually("a final response", || {
         let response = wire.ask(6, &request);
         let codes: Vec<_> = response.topics[0]
@@ -147,6 +149,7 @@ fn offsets_in_an_open_transaction_do_not_expire() {
             ErrorCode::NONE
         );
     }
+
     eventually("the other group's offset expires", || {
         fetch(wire, "witness", true).filter(|offset| *offset == -1)
     });
@@ -175,6 +178,7 @@ fn the_member_is_checked_and_the_marker_applies_during_a_rebalance() {
         }],
         ..Default::default()
     };
+
     // Without a sync, the group stays between two generations.
     let joined = wire.ask(3, &join);
     let mut producer = Producer::start(wire, "p", V2);
@@ -201,6 +205,7 @@ fn the_member_is_checked_and_the_marker_applies_during_a_rebalance() {
             code
         );
     }
+
     producer.finish(wire, COMMIT);
     assert_eq!(stable_offset(wire), 5);
 }

@@ -168,6 +168,7 @@ impl Producer {
             v3_and_below_topics: topics.iter().map(topic).collect(),
             ..Default::default()
         };
+
         let topics = wire
             .ask(self.versions.add, &request)
             .results_by_topic_v3_and_below;

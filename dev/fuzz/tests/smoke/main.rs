@@ -41,6 +41,7 @@ fn decoders_keep_their_promises_on_any_bytes() {
         missing.is_empty(),
         "requests without a line in dev/fuzz/src/messages.rs: {missing:?}"
     );
+
     let seed = testkit::seed();
     watchdog::start(seed);
     let only = env::var("MAINSTEM_FUZZ_TARGET").ok();
@@ -53,6 +54,7 @@ fn decoders_keep_their_promises_on_any_bytes() {
         "no target `{}`",
         only.unwrap_or_default()
     );
+
     let seconds = env::var("MAINSTEM_FUZZ_SECONDS").map_or(10, |text| text.parse().unwrap());
     let time = Duration::from_secs(seconds) / targets.len() as u32;
     let failed: Vec<_> = targets
@@ -78,6 +80,7 @@ fn passes(target: &Target, seed: u64, time: Duration) -> bool {
     if !seeds.iter().all(|seed| survives(target, seed)) {
         return false;
     }
+
     let mut mutator = Mutator::new(seed, &seeds, MAX_INPUT);
     let start = Instant::now();
     let mut runs = 0_u64;
@@ -87,6 +90,7 @@ fn passes(target: &Target, seed: u64, time: Duration) -> bool {
         }
         runs += 1;
     }
+
     println!(
         "{:<16} {runs:>9} runs, {} seeds, {} KiB at most",
         target.name,

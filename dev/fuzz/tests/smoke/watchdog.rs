@@ -26,6 +26,7 @@ pub(crate) fn start(seed: u64) {
             let Some(run) = current.as_mut() else {
                 continue;
             };
+
             run.seconds += 1;
             if run.seconds > MAX_SECONDS {
                 let report = crate::keep(

@@ -48,6 +48,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         probe::first_acknowledged(Instant::now(), &broker.address)?;
         anyhow::Ok(broker)
     };
+
     let brokers = [
         start("without", &[])?,
         start("with", AUTHORIZER)?,
@@ -56,12 +57,14 @@ pub(super) fn run(options: &Options) -> Result<()> {
     create_acls(&brokers[1], |_| CLIENT.to_owned())?;
     create_acls(&brokers[2], group)?;
     join_groups(&brokers[2])?;
+
     let mut page = format!(
         "{} Processor time of the broker for one request, in the median of {} runs.\n\n\
          | request | without an authorizer | with 10,000 ACLs | difference | with them in 100 groups | difference |\n|---|---:|---:|---:|---:|---:|\n",
         broker::which_build(),
         options.runs
     );
+
     for (name, key, version, body, code_at) in [
         ("Produce", 0, 7, probe::produce(), 0),
         ("Fetch", 1, 4, fetch(), 4),
@@ -76,6 +79,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
             100.0 * (groups / with - 1.0)
         );
     }
+
     println!("\n{page}");
     Ok(fs::write(tools.logs("bench")?.join("acls.md"), page)?)
 }
@@ -91,6 +95,7 @@ fn costs(
     streams
         .iter()
         .try_for_each(|stream| stream.set_nodelay(true))?;
+
     let before = [
         microseconds(&brokers[0])?,
         microseconds(&brokers[1])?,
@@ -106,6 +111,7 @@ fn costs(
             );
         }
     }
+
     let cost = |side: usize| {
         anyhow::Ok((microseconds(&brokers[side])? - before[side]) / f64::from(TURNS * REQUESTS))
     };
@@ -137,6 +143,7 @@ fn create_acls(broker: &Broker, principal: fn(i32) -> String) -> Result<()> {
     let all = 2;
     let allow = 3;
     let mut body = ACLS.to_be_bytes().to_vec();
+
     for number in 0..ACLS {
         let name = match number {
             0 => TOPIC[..3].to_owned(),

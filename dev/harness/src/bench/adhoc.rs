@@ -16,11 +16,13 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let clients = postgres_clients::packages(&tools).join("python");
     let duckdb = sql_peers::duckdb(&tools);
     broker::build()?;
+
     let mut python = postgres_clients::python(&tools);
     python
         .env("PYTHONPATH", std::env::join_paths([clients, duckdb])?)
         .arg("bench.py")
         .args(arguments);
+
     let mut results = Results::new(Part {
         name: "adhoc",
         peer: "PostgreSQL 15",

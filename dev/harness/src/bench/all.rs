@@ -56,6 +56,7 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
+
         let names = Vec::from_iter(GROUPS.iter().map(|group| group.name));
         if let Some(unknown) = options
             .only
@@ -64,6 +65,7 @@ impl Options {
         {
             bail!("no group `{unknown}`; there are {}", names.join(", "));
         }
+
         ensure!(
             !(options.for_docs && options.is_smoke),
             "the figures of `--smoke` are not for `--docs`"
@@ -79,6 +81,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         machine()
     );
     broker::build()?;
+
     let run = Run::open(options)?;
     let begun = Instant::now();
     let is_wanted = |group: &&Group| match &options.only[..] {
@@ -86,6 +89,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         names => names.iter().any(|name| name == group.name),
     };
     let mut failed = Vec::new();
+
     for group in GROUPS.iter().filter(is_wanted) {
         let left = options
             .time_limit
@@ -100,6 +104,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
             failed.push(group.name);
         }
     }
+
     let sections = run.sections()?;
     ensure!(
         !sections.is_empty(),
@@ -111,6 +116,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         run.folder.display()
     );
     report::write_chart(&sections, &run.folder)?;
+
     if options.for_docs {
         if let Some(group) = GROUPS.iter().find(|group| !run.is_complete(group)) {
             bail!(
@@ -120,6 +126,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         }
         report::write_docs(&sections, &setup)?;
     }
+
     ensure!(failed.is_empty(), "failed: {}", failed.join(","));
     Ok(())
 }
@@ -145,6 +152,7 @@ impl Run {
             fs::copy(broker::binary(), binary.with_extension("new"))?;
             fs::rename(binary.with_extension("new"), &binary)?;
         }
+
         Ok(Self {
             folder,
             xtask: env::current_exe()?,
@@ -173,6 +181,7 @@ impl Run {
         } else {
             group.size
         };
+
         // `timeout` also ends the servers that the group has started. To it, 0 means no limit.
         let mut command = Command::new("setpriv");
         command.args([
@@ -191,6 +200,7 @@ impl Run {
         command
             .env("MAINSTEM_BINARY", &self.binary)
             .env(results::FILE_VARIABLE, &partial);
+
         let status = command
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

@@ -30,6 +30,7 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
             _ => bail!("no option `{}`", option.join(" ")),
         }
     }
+
     let tools = provision::provision(&[
         Need::Kafka,
         Need::TieredStorage,
@@ -37,6 +38,7 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
         Need::FileJudges,
     ])?;
     broker::build()?;
+
     let mut java = vec!["java".to_owned()];
     java.extend(
         broker::JAVA_RUNS_LONG
@@ -44,17 +46,20 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
             .map(ToString::to_string)
             .chain(broker::class_path(&tools.kafka_libraries())),
     );
+
     let classes = java
         .iter_mut()
         .find(|word| word.ends_with('*'))
         .context("Java gets no class path")?;
     *classes += &format!(":{}", tools.tiered_storage().display());
+
     let mut results = Results::new(Part {
         name: "buckets",
         peer: &format!("Apache Kafka {KAFKA}"),
         limit: "a plain download",
     });
     let folder = tools.run_folder("bench-buckets");
+
     for group in groups {
         let mut python = backup::script(&tools, "bench.py", &folder)?;
         python
@@ -62,6 +67,7 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
             .env("PEER_JAVA", json!(java).to_string());
         script::run(&mut python, &mut results)?;
     }
+
     let _ = fs::remove_dir_all(folder);
     results.finish()
 }

@@ -39,6 +39,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         Need::Kcat,
     ])?;
     broker::build()?;
+
     let folder = tools.run_folder("bench-capture");
     let settings = [
         ("mainstem.durability", "os"),
@@ -53,6 +54,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         .context("the libraries have a folder")?
         .display()
         .to_string();
+
     for kind in [Kind::Mainstem, Kind::Kafka] {
         let name = if kind == Kind::Mainstem {
             "ours"
@@ -68,6 +70,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             ("plugin.path", &plugins),
             ("plugin.discovery", "service_load"),
         ];
+
         let worker = Worker::start(
             &tools,
             kind,
@@ -88,6 +91,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             &mut board,
         )?;
     }
+
     let mut page = format!(
         "{} Medians of three runs of {rows} rows.\n\n| what | unit | Mainstem | Debezium | ours : theirs |\n|---|---|---:|---:|---:|\n",
         broker::which_build()
@@ -102,6 +106,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             ours / theirs
         );
     }
+
     println!("\n{page}");
     fs::write(tools.logs("bench")?.join("capture.md"), page)?;
     drop((database, broker));
@@ -124,6 +129,7 @@ fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
         broker,
         database,
     } = flow;
+
     let topic = format!("{name}.public.{name}");
     let insert = |count: usize| {
         format!(
@@ -133,6 +139,7 @@ fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
     let columns = "id bigserial PRIMARY KEY, customer int, amount numeric(10,2), note text, at timestamptz DEFAULT now()";
     database.run(&format!("CREATE TABLE {name} ({columns}); {}", insert(1)))?;
     create_topic(broker, &topic)?;
+
     let json = "org.apache.kafka.connect.json.JsonConverter";
     let config = json!({
         "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "slot.name": name,
@@ -141,6 +148,7 @@ fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
         "key.converter": json, "key.converter.schemas.enable": "false", "value.converter": json, "value.converter.schemas.enable": "false",
     });
     worker.put(name, &config.to_string())?;
+
     let mut expected = 0;
     let mut wait_for = |more: usize| {
         expected += more;
@@ -150,6 +158,7 @@ fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
         })
     };
     wait_for(1)?;
+
     let transactions = rows.div_ceil(1000);
     for _ in 0..3 {
         let before = processor_seconds(worker.pid())?;
@@ -161,6 +170,7 @@ fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
             (transactions * 1000) as f64 / (processor_seconds(worker.pid())? - before).max(0.01),
         );
     }
+
     database.run(&format!("{}SELECT pg_sleep(0.005);\n", insert(1)).repeat(SINGLE_COMMITS))?;
     wait_for(SINGLE_COMMITS)?;
     board.add(LATENCY, *kind, p99_of_last(broker, &topic)?);
@@ -183,6 +193,7 @@ fn p99_of_last(broker: &Broker, topic: &str) -> Result<f64> {
         "-o",
     ])
     .arg(format!("-{SINGLE_COMMITS}"));
+
     let latency = |line: &str| {
         let (appended, event) = line.split_once(' ')?;
         Some(
@@ -190,6 +201,7 @@ fn p99_of_last(broker: &Broker, topic: &str) -> Result<f64> {
                 - serde_json::from_str::<Value>(event).ok()?["source"]["ts_ms"].as_i64()?,
         )
     };
+
     let mut latencies: Vec<i64> = process::capture(&mut kcat, b"", RUN_TIMEOUT)?
         .ok()?
         .lines()

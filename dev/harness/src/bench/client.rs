@@ -45,6 +45,7 @@ impl Options {
             only: None,
         };
         let mut words = arguments.iter();
+
         while let Some(word) = words.next() {
             let value = words
                 .next()
@@ -57,6 +58,7 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
+
         // Who goes first finds a quieter machine.
         ensure!(
             options.runs > 0 && options.runs.is_multiple_of(2),
@@ -146,6 +148,7 @@ impl Scoreboard {
             });
             self.0.len() - 1
         });
+
         match side {
             Side::Ours => self.0[at].ours.push(value),
             Side::Theirs => self.0[at].theirs.push(value),
@@ -163,6 +166,7 @@ impl Scoreboard {
             options.kind.name(),
             thread::available_parallelism().map_or(0, usize::from),
         );
+
         for line in &self.0 {
             let ours = median(&line.ours);
             let theirs = median(&line.theirs);
@@ -241,11 +245,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         logs: logs.clone(),
         board: Scoreboard::default(),
     };
+
     for partitions in [1, 16] {
         for (size, name) in [(100, "100 B"), (1024, "1 KiB")] {
             bench.measure_throughput(partitions, size, name)?;
         }
     }
+
     if options.wants("latency") {
         bench.latency()?;
     }
@@ -255,6 +261,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.wants("command line") {
         bench.command_line()?;
     }
+
     let page = bench.board.page(options);
     println!("\n{page}");
     fs::write(logs.join("scoreboard.md"), page)?;
@@ -291,6 +298,7 @@ impl Bench<'_> {
             if !self.options.wants(&produce) && !consumes {
                 continue;
             }
+
             for run in 0..self.options.runs {
                 let topics = [Side::Ours, Side::Theirs].map(|side| {
                     format!("{side:?}-{size}-{partitions}-{batch}-{run}").to_lowercase()
@@ -298,12 +306,14 @@ impl Bench<'_> {
                 topics
                     .iter()
                     .try_for_each(|topic| self.create(topic, partitions))?;
+
                 for side in turns(run) {
                     let mut command =
                         self.producer(side, &topics[side as usize], count, size, batch);
                     let cost = cost(&mut command)?;
                     self.add(&produce, side, count, cost);
                 }
+
                 for side in turns(run).into_iter().filter(|_| consumes) {
                     // Each reads what the other wrote in every second run.
                     let topic = &topics[(side as usize + run) % 2];
@@ -368,6 +378,7 @@ impl Bench<'_> {
             format!("batch.size={batch}"),
         ];
         let settings: Vec<&str> = SETTINGS.iter().copied().chain([batch.as_str()]).collect();
+
         match side {
             Side::Ours => self.ours(
                 "produce",
@@ -401,6 +412,7 @@ impl Bench<'_> {
                     "-X",
                     CHECK_CRCS,
                 ]);
+
                 for partition in 0..partitions {
                     command.args(["-p", &partition.to_string()]);
                 }
@@ -436,6 +448,7 @@ impl Bench<'_> {
         consumer.until("readiness", Duration::from_secs(30), |said| {
             said.contains("ready")
         })?;
+
         let pace = [&topic, "10000", "100", "1000", "acks=all", "linger.ms=0"];
         process::capture(&mut self.ours("pace", &pace), b"", RUN_TIMEOUT)?.ok()?;
         consumer.wait(Duration::from_secs(30))?;
@@ -470,6 +483,7 @@ impl Bench<'_> {
                     command
                 }
             };
+
             let log = self.logs.join(format!("idle-{side:?}.txt"));
             let consumer = process::Process::start("consumer", &mut command, &log)?;
             thread::sleep(Duration::from_secs(5));
@@ -513,6 +527,7 @@ impl Bench<'_> {
                     self.board
                         .add(&what, "MB/s", Goal::Times(2.0), side, megabytes / seconds);
                 }
+
                 let seconds = copy_over_loopback(&input, &output)?;
                 let what =
                     format!("command line: the same bytes copied over loopback, lines of {name}");
@@ -521,6 +536,7 @@ impl Bench<'_> {
                 super::delete_topics(self.broker, &topics)?;
             }
         }
+
         fs::remove_dir_all(&folder)?;
         for _ in 0..20 {
             for side in [Side::Ours, Side::Theirs] {
@@ -539,6 +555,7 @@ impl Bench<'_> {
                     "{}",
                     String::from_utf8_lossy(&said.stderr)
                 );
+
                 let milliseconds = started.elapsed().as_secs_f64() * 1e3;
                 self.board.add(
                     "command line: topic list",
@@ -627,6 +644,7 @@ fn copy_over_loopback(input: &Path, output: &Path) -> Result<f64> {
                 }
             }
         });
+
         let mut stream = TcpStream::connect(address)?;
         let mut piece = vec![0; PIECE];
         loop {
@@ -635,6 +653,7 @@ fn copy_over_loopback(input: &Path, output: &Path) -> Result<f64> {
                 count => stream.write_all(&piece[..count])?,
             }
         }
+
         stream.shutdown(Shutdown::Write)?;
         stream.read_exact(&mut [0])?;
         receiving.join().expect("a copy does not panic")

@@ -81,6 +81,7 @@ impl Options {
             only: None,
         };
         let mut words = arguments.iter();
+
         while let Some(word) = words.next() {
             let value = words
                 .next()
@@ -94,6 +95,7 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
+
         ensure!(options.runs > 0 && options.mib > 0, "nothing to measure");
         Ok(options)
     }
@@ -121,6 +123,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             Nodes::start(&tools, &folder.join(kind.name()), setup)?,
         ));
     }
+
     let mut board = Scoreboard::default();
     if options.wants("idle") {
         thread::sleep(Duration::from_secs(3));
@@ -134,6 +137,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             );
         }
     }
+
     for load in LOADS.iter().filter(|load| options.wants(load.batch)) {
         // Java compiles what it needs in the first run, which does not count.
         for run in 0..=options.runs {
@@ -149,6 +153,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                         &PARTITIONS.to_string(),
                     ],
                 )?;
+
                 let before = used(nodes)?;
                 let started = Instant::now();
                 let count = (options.mib << 20) / RECORD;
@@ -158,6 +163,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                     RUN_TIMEOUT,
                 )?;
                 let elapsed = started.elapsed().as_secs_f64();
+
                 // Its exit code also counts events that nobody has read.
                 let delivered = format!(" {count} delivered (");
                 ensure!(
@@ -169,17 +175,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                     board.add(load.cost, *kind, (used(nodes)? - before) / gib);
                     board.add(load.rate, *kind, options.mib as f64 / elapsed);
                 }
+
                 ours(nodes, &["topic", "delete", &topic])?;
                 // Their files go meanwhile.
                 thread::sleep(Duration::from_secs(2));
             }
         }
     }
+
     for (kind, nodes) in &clusters {
         let pids = nodes.pids();
         let memory = pids.into_iter().map(super::resident).sum::<Result<f64>>()?;
         board.add(MEMORY, *kind, memory);
     }
+
     let page = page(&board, options);
     println!("\n{page}");
     fs::write(tools.logs("bench")?.join("cluster.md"), page)?;
@@ -215,6 +224,7 @@ fn producer(tools: &Tools, nodes: &Nodes, topic: &str, load: &Load, count: u64) 
         "-a",
         "-1",
     ]);
+
     for setting in [
         &format!("batch.size={}", load.bytes),
         "linger.ms=5",

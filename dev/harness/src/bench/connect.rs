@@ -59,6 +59,7 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
+
         ensure!(options.runs > 0 && options.lines > 0, "nothing to measure");
         Ok(options)
     }
@@ -73,12 +74,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let input = write_lines(&folder, options.lines)?;
     let mut board = Scoreboard::default();
     let mut workers = Vec::new();
+
     for kind in [Kind::Mainstem, Kind::Kafka] {
         let worker = start(&tools, kind, &folder, &broker)?;
         thread::sleep(Duration::from_secs(3));
         board.add(IDLE, kind, memory(&worker, "VmRSS:")?);
         workers.push((kind, worker));
     }
+
     for run in 0..options.runs {
         for (kind, worker) in &workers {
             let name = format!("{}-{run}", kind.name());
@@ -107,6 +110,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             delete_topics(&broker, &[name])?;
         }
     }
+
     for (kind, worker) in &workers {
         board.add(PEAK_MEMORY, *kind, memory(worker, "VmHWM:")?);
     }
@@ -120,6 +124,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             &mut board,
         )?;
     }
+
     let page = page(&board, options);
     println!("\n{page}");
     fs::write(tools.logs("bench")?.join("connect.md"), page)?;
@@ -198,6 +203,7 @@ fn measure_tables(
             })?,
         );
     }
+
     let output = table.with_file_name("parquet");
     let sink = serde_json::json!({
         "connector.class": "HdfsSink", "store.url": output, "topics": topics[1], "format.class": "ParquetFormat",
@@ -288,6 +294,7 @@ fn page(board: &Scoreboard, options: &Options) -> String {
         options.lines,
         thread::available_parallelism().map_or(0, usize::from),
     );
+
     for metric in [SOURCE, SINK, IDLE, PEAK_MEMORY] {
         let [ours, theirs] = [Kind::Mainstem, Kind::Kafka]
             .map(|kind| board.median(metric, kind).unwrap_or(f64::NAN));
@@ -298,6 +305,7 @@ fn page(board: &Scoreboard, options: &Options) -> String {
             ours / theirs
         );
     }
+
     for metric in [CSV_SOURCE, CSV_SCHEMA_SOURCE, PARQUET_SINK] {
         let ours = board.median(metric, Kind::Mainstem).unwrap_or(f64::NAN);
         page += &format!("| {} | {} | {ours:.0} | | |\n", metric.0, metric.1);

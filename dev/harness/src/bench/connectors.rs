@@ -21,10 +21,12 @@ pub(super) fn iceberg(arguments: &[String]) -> Result<()> {
         Need::Iceberg,
     ])?;
     broker::build()?;
+
     let folder = tools.run_folder("bench-iceberg");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+
     let mut results = Results::new(Part {
         name: "iceberg",
         peer: &format!("Apache's sink {ICEBERG}"),

@@ -32,6 +32,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             .filter(|value| *value > 0);
         option.1 = value.with_context(|| format!("`{word}` needs a number above 0"))?;
     }
+
     let tools = provision::provision(&[Need::Browser])?;
     broker::build()?;
     let mut node = process::command("node");

@@ -75,6 +75,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         if options.wants("transactions") {
             transactions(&tools, &broker, &mut board)?;
         }
+
         if options.wants("rebalance") {
             let mut members = client(&tools, "Members", &broker);
             members.args(["rebalance", "1000", &options.runs.to_string(), HEARTBEAT_MS]);
@@ -85,10 +86,12 @@ pub(super) fn run(options: &Options) -> Result<()> {
                 board.add(REBALANCE, kind, seconds.parse()?);
             }
         }
+
         if options.wants("idle") {
             idle(&tools, &broker, &mut board)?;
         }
     }
+
     let page = format!(
         "{} One node, Java's client, records {}. The rebalance is the median of {} runs.\n\n\
          | what | unit | Mainstem | Apache Kafka {KAFKA} | ours : theirs |\n|---|---|---:|---:|---:|\n{}",
@@ -143,6 +146,7 @@ fn idle(tools: &Tools, broker: &Broker, board: &mut Scoreboard) -> Result<()> {
     members.until("stable groups", RUN_TIMEOUT, |said| {
         said.lines().any(|line| line == "stable")
     })?;
+
     let before = processor_seconds(broker.pid())?;
     let started = Instant::now();
     thread::sleep(IDLE_TIME);

@@ -71,6 +71,7 @@ impl Options {
             only: None,
         };
         let mut words = arguments.iter();
+
         while let Some(word) = words.next() {
             let value = words
                 .next()
@@ -88,6 +89,7 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
+
         ensure!(options.runs > 0, "nothing to measure");
         Ok(options)
     }
@@ -112,6 +114,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             }
         }
     }
+
     let page = format!(
         "{} Medians of {} runs. The longest wait of librdkafka's producer for an acknowledgement, with three replicas, acks=all and \
          default timeouts, on {} cores.\n\n\
@@ -183,6 +186,7 @@ fn freeze_one(nodes: &Nodes, folder: &Path, topic: &str, victim: usize) -> Resul
             &replicas,
         ],
     )?;
+
     let count = RECORDS_PER_SECOND * (BEFORE_KILL.as_secs() + 1);
     let mut command = process::command(broker::binary());
     command.args([
@@ -200,6 +204,7 @@ fn freeze_one(nodes: &Nodes, folder: &Path, topic: &str, victim: usize) -> Resul
         "--rate",
         &RECORDS_PER_SECOND.to_string(),
     ]);
+
     let mut writing = Process::start("producer", &mut command, &folder.join("producer.log"))?;
     thread::sleep(BEFORE_KILL);
     nodes.order(&format!("freeze {victim}"))?;
@@ -218,6 +223,7 @@ fn freeze_one(nodes: &Nodes, folder: &Path, topic: &str, victim: usize) -> Resul
             .ok()
             .filter(|leader| *leader != victim))
     })?;
+
     let result: serde_json::Value = serde_json::from_str(&writing.output())?;
     Ok(result["latency_ms"]["max"]
         .as_f64()
@@ -289,6 +295,7 @@ fn settled_partition(tools: &Tools, nodes: &Nodes, leader: usize) -> Result<usiz
             ensure!(lagging.trim().is_empty(), "replicas are not in sync");
             Ok(partition)
         };
+
         match settled() {
             Err(_) if Instant::now() < deadline => thread::sleep(Duration::from_secs(1)),
             settled => return settled,
@@ -317,6 +324,7 @@ fn producer(tools: &Tools, nodes: &Nodes, partition: usize, count: u64) -> std::
         "-X",
         "linger.ms=5",
     ]);
+
     // The defaults of the library, which this program changes.
     command.args([
         "-X",

@@ -35,11 +35,13 @@ impl Connection {
                 .strip_prefix("content-length: ")
                 .and_then(|length| length.parse().ok()));
         }
+
         let mut body = String::new();
         if let Some(length) = length {
             self.0.by_ref().take(length).read_to_string(&mut body)?;
             return Ok(body);
         }
+
         loop {
             let length = u64::from_str_radix(&self.line()?, 16)?;
             self.0.by_ref().take(length).read_to_string(&mut body)?;

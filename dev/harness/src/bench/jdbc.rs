@@ -36,6 +36,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     };
     let tools = provision::provision(&[Need::Databases])?;
     broker::build()?;
+
     let folder = tools.run_folder("bench-jdbc");
     let settings = [FAST_FILE_DELETION];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
@@ -53,10 +54,12 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         &broker,
         &settings,
     )?;
+
     let database = Postgres::start(&folder)?;
     database.run(&format!(
         "CREATE TABLE source ({COLUMNS}); INSERT INTO source SELECT {VALUES} FROM generate_series(1, {rows}) n; VACUUM ANALYZE source;"
     ))?;
+
     let results = Results::new(Part {
         name: "jdbc",
         peer: "",
@@ -69,6 +72,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         rows,
         results,
     };
+
     for round in 0..ROUNDS {
         for side in in_turns(round, &[Side::Mainstem, Side::Limit]) {
             bench.database.run(&format!(
@@ -79,6 +83,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             } else {
                 bench.connectors(round)
             }?;
+
             let missing = bench
                 .database
                 .query("SELECT count(*) FROM (TABLE source EXCEPT TABLE sink) missing")?;
@@ -89,6 +94,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             );
         }
     }
+
     bench.results.finish()?;
     drop(bench);
     Ok(fs::remove_dir_all(folder)?)
@@ -129,6 +135,7 @@ impl Bench {
         self.connector(("source", round), source, |it| {
             Ok(records(&it.broker, &topic)? == it.rows)
         })?;
+
         let sink = json!({
             "connector.class": "JdbcSinkConnector", "topics": topic, "table.name.format": "sink", "insert.mode": "upsert",
             "pk.mode": "record_value", "pk.fields": "id",
@@ -151,6 +158,7 @@ impl Bench {
         )
         .into();
         config["value.converter"] = "org.apache.kafka.connect.json.JsonConverter".into();
+
         let name = format!("{what}-{round}");
         let started = Instant::now();
         let before = processor_seconds(self.worker.pid())?;
@@ -166,6 +174,7 @@ impl Bench {
             "CPU-s",
             processor_seconds(self.worker.pid())? - before,
         );
+
         let (status, said) = self
             .worker
             .request("DELETE", &format!("/connectors/{name}"), "")?;

@@ -34,6 +34,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     };
     let tools = provision::provision(&[Need::Kafka])?;
     broker::build()?;
+
     let mut board = Scoreboard::default();
     for kind in kinds {
         let folder = tools.run_folder("bench-moves");
@@ -54,6 +55,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         drop(nodes);
         fs::remove_dir_all(folder)?;
     }
+
     println!(
         "\n{}\n\n| what | unit | Mainstem | Apache Kafka {KAFKA} | ours : theirs |\n|---|---|---:|---:|---:|\n{}",
         broker::which_build(),
@@ -71,6 +73,7 @@ fn measure(nodes: &Nodes, kind: Kind, folder: &Path, board: &mut Scoreboard) -> 
             .args(["--bootstrap-server", &nodes.bootstrap()]);
         process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()
     };
+
     let p99 = || -> Result<f64> {
         let result: Value = serde_json::from_str(&run(
             "perf produce load --size 1024 --rate 2000 --records 16000 -o json",
@@ -85,21 +88,25 @@ fn measure(nodes: &Nodes, kind: Kind, folder: &Path, board: &mut Scoreboard) -> 
         "perf produce bulk --size 1024 --records {}",
         MOVED_MIB << 10
     ))?;
+
     // Java compiles what it needs, and the new segments are written to the disk.
     p99()?;
     for _ in 0..RUNS {
         board.add(QUIET, kind, p99()?);
     }
+
     let plan = r#"{"version":1,"partitions":[{"topic":"bulk","partition":0,"replicas":[1,2,3]}]}"#;
     fs::write(folder.join("plan.json"), plan)?;
     let started = Instant::now();
     run(&format!(
         "kafka-reassign-partitions --execute --reassignment-json-file plan.json --throttle {THROTTLE}"
     ))?;
+
     let is_moving = || run("kafka-reassign-partitions --list").map(|list| list.contains("bulk-0"));
     for _ in 0..RUNS {
         board.add(MOVING, kind, p99()?);
     }
+
     ensure!(
         is_moving()?,
         "the move has ended before the producers, so it was not throttled"
@@ -108,6 +115,7 @@ fn measure(nodes: &Nodes, kind: Kind, folder: &Path, board: &mut Scoreboard) -> 
         ensure!(started.elapsed() < RUN_TIMEOUT, "the move does not end");
         thread::sleep(Duration::from_millis(250));
     }
+
     board.add(
         RATE,
         kind,

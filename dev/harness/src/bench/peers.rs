@@ -66,6 +66,7 @@ impl Options {
             groups: GROUPS.map(str::to_owned).into(),
             rows: String::new(),
         };
+
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             let value = words
@@ -84,6 +85,7 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
+
         if let Some(unknown) = options
             .groups
             .iter()
@@ -94,6 +96,7 @@ impl Options {
                 GROUPS.join(", ")
             );
         }
+
         let Self {
             runs,
             mib,
@@ -310,6 +313,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
     if options.wants("cluster") {
         cluster::run(&mut bench)?;
     }
+
     bench.results.finish()?;
     println!("It took {} s.", begun.elapsed().as_secs());
     Ok(fs::remove_dir_all(&bench.folder)?)
@@ -336,6 +340,7 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
         }
         brokers.push(broker);
     }
+
     let servers: Vec<Server> = brokers.iter().map(Server::of).collect();
     for server in &servers {
         latency::prepare(server, options.time)?;
@@ -349,6 +354,7 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
     if options.wants("latency") {
         latency::run(bench, &servers)?;
     }
+
     if options.wants("partitions") {
         brokers
             .into_iter()

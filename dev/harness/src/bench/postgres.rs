@@ -35,6 +35,7 @@ impl Postgres {
                 .current_dir("/");
             command
         };
+
         let [port] = broker::free_ports()?;
         let data = std::env::temp_dir().join(format!("mainstem-bench-{}", std::process::id()));
         process::capture(
@@ -45,6 +46,7 @@ impl Postgres {
             RUN_TIMEOUT,
         )?
         .ok()?;
+
         let mut server = command("postgres");
         server.arg("-D").arg(&data).arg(format!("--port={port}"));
         server.args([
@@ -53,6 +55,7 @@ impl Postgres {
             "--listen_addresses=127.0.0.1",
             "--unix_socket_directories=",
         ]);
+
         let postgres = Self {
             port,
             data,

@@ -60,16 +60,19 @@ pub(super) fn request(
     request.extend(1_i32.to_be_bytes());
     request.extend(text("probe"));
     request.extend(body);
+
     let mut frame = (request.len() as u32).to_be_bytes().to_vec();
     frame.extend(request);
     stream.write_all(&frame)?;
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
+
     let length = usize::try_from(u32::from_be_bytes(length))?;
     ensure!(
         (4..1 << 20).contains(&length),
         "an answer of {length} bytes"
     );
+
     let mut answer = vec![0; length];
     stream.read_exact(&mut answer)?;
     Ok(answer.split_off(4))

@@ -35,6 +35,7 @@ impl Options {
             seconds: 5,
         };
         let mut words = arguments.iter();
+
         while let Some(word) = words.next() {
             let value = words
                 .next()
@@ -111,6 +112,7 @@ fn fill(broker: &Broker, schemas: u64) -> Result<()> {
         let value = json!({ "subject": subject, "version": version, "id": id, "schema": schema, "deleted": false });
         writeln!(lines, "{key} {value}")?;
     }
+
     let run = |arguments: &[&str], input: &str| {
         let mut command = process::command(broker::binary());
         process::capture(

@@ -72,6 +72,7 @@ pub(super) fn write_docs(parts: &[Results], setup: &str) -> Result<()> {
         &path,
         replace_marked(&fs::read_to_string(&path)?, &section)?,
     )?;
+
     let values: Value = parts.iter().map(Results::to_json).collect();
     fs::write(
         folder.join("performance.json"),
@@ -176,6 +177,7 @@ fn chart(parts: &[Results]) -> String {
             shapes += &bar(measured, advantage, y);
         }
     }
+
     let height = y + LINE;
     let tick = |ratio: f64| {
         let x = position(ratio);

@@ -214,6 +214,7 @@ impl Results {
                     .filter_map(Value::as_f64)
                     .collect()
             };
+
             let name = text(object, "name")?;
             let unit = text(object, "unit")?;
             let row = Row {
@@ -227,6 +228,7 @@ impl Results {
                 values: SIDES.map(numbers),
             })
         };
+
         let rows = json["rows"].as_array().context("`rows` is missing")?;
         Ok(Self {
             part: text(json, "part")?,
@@ -276,6 +278,7 @@ mod tests {
             results.add(&rate, side, value);
             results.add(&cost, side, value);
         }
+
         results.add(&Row::cost("alone", "ms"), Side::Mainstem, 1.0);
         results.add_jit_share(&rate, 0.25);
         let advantages: Vec<_> = results.rows.iter().map(Measured::advantage).collect();

@@ -24,6 +24,7 @@ pub(super) fn run(python: &mut Command, results: &mut Results) -> Result<()> {
         .env("PYTHONPATH", modules)
         .stdout(Stdio::piped())
         .spawn()?;
+
     for line in BufReader::new(child.stdout.take().context("stdout is piped")?).lines() {
         let line = line?;
         if line.starts_with('{') {
@@ -32,6 +33,7 @@ pub(super) fn run(python: &mut Command, results: &mut Results) -> Result<()> {
             println!("{line}");
         }
     }
+
     let status = child.wait()?;
     ensure!(status.success(), "the script has ended with {status}");
     Ok(())

@@ -41,6 +41,7 @@ impl Options {
             seconds: 10,
         };
         let mut words = arguments.iter();
+
         while let Some(word) = words.next() {
             let value = words
                 .next()
@@ -112,6 +113,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         } else {
             server.stop(RUN_TIMEOUT)
         }?;
+
         let began = Instant::now();
         server = start()?;
         await_key(port, options.keys / 2, Duration::from_millis(10))?;
@@ -217,6 +219,7 @@ fn produce(broker: &Broker, folder: &Path, keys: u64) -> Result<()> {
     for key in 0..keys {
         writeln!(file, "{} {{\"n\":{key}}}", key_name(key))?;
     }
+
     file.flush()?;
     let mut command = process::command(broker::binary());
     command
@@ -265,6 +268,7 @@ fn pull(port: u16, options: &Options) -> Result<Vec<Duration>> {
         }
         Ok(latencies)
     };
+
     let mut latencies = thread::scope(|scope| {
         let clients: Vec<_> = (0..options.clients)
             .map(|number| scope.spawn(move || client(number)))

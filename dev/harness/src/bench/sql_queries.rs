@@ -79,6 +79,7 @@ impl Options {
             only: None,
             sides,
         };
+
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             let value = words
@@ -99,6 +100,7 @@ impl Options {
                 _ => bail!("no option `{word} {value}`"),
             }
         }
+
         if options.format != Format::Json {
             (options.sides, options.idle) = (vec![Side::Mainstem], 0);
         }
@@ -127,6 +129,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         .collect();
     let has_idle = options.idle > 0 && options.wants("idle");
     ensure!(has_idle || !queries.is_empty(), "`--only` matches no query");
+
     let has_peers = options.sides.len() > 1 && !queries.is_empty();
     let tools = provision::provision(if has_peers { &[Need::SqlPeers] } else { &[] })?;
     broker::build()?;
@@ -134,6 +137,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+
     let settings = [super::FAST_FILE_DELETION];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let peer = format!("Flink {FLINK}");
@@ -159,12 +163,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         flink: None,
         peak_mib: 0.0,
     };
+
     if !queries.is_empty() {
         bench.compare(options, &queries, &mut results)?;
     }
     if has_idle {
         bench.idle(options, &mut results)?;
     }
+
     let folder = bench.folder.clone();
     drop(bench);
     fs::remove_dir_all(folder)?;
@@ -220,6 +226,7 @@ impl Bench {
                 starts[query] = self.flink(query, &few)?;
             }
         }
+
         for round in 0..options.runs {
             for &query in queries {
                 let row = Row::rate(
@@ -234,12 +241,14 @@ impl Bench {
                         Side::Limit if round > 0 => continue,
                         Side::Limit => self.duckdb(query, &input)?,
                     };
+
                     // Leaving out a cheap round would favour the other side.
                     let is_smoke = options.events <= 10 * FEW;
                     ensure!(
                         seconds > 0.0 || is_smoke,
                         "the run was too short; raise `--events`"
                     );
+
                     if seconds > 0.0 {
                         results.add(&row, side, options.events as f64 / 1e3 / seconds);
                     } else {
@@ -252,6 +261,7 @@ impl Bench {
                 results.save()?;
             }
         }
+
         let memory = Row::cost(self.format.row_name("peak memory of these queries"), "MiB");
         results.add(&memory, Side::Mainstem, self.peak_mib);
         if let Some((flink, _)) = self.flink.take() {
@@ -289,17 +299,20 @@ impl Bench {
             ("bids", "auction", BID_COLUMNS, bids),
             ("auctions", "id", AUCTION_COLUMNS, auctions),
         ];
+
         for (table, key, columns, lines) in tables {
             let topic = format!("{name}-{table}");
             let path = self.file(&topic);
             fs::write(&path, &lines)?;
             self.cli(&["topic", "create", &topic, "--partitions", "4"])?;
+
             let mut produce = vec!["produce", &topic, "-K", " ", "--lines", &path];
             let schema_path = self.file("schema");
             if let Some(schema) = self.format.schema(&format!("{key} STRING, {columns}")) {
                 fs::write(&schema_path, schema)?;
                 produce.extend(["--schema", &schema_path]);
             }
+
             self.cli(&produce)?;
             // DuckDB gets the values alone.
             let mut file = BufWriter::new(File::create(&path)?);
@@ -311,6 +324,7 @@ impl Bench {
             }
             file.flush()?;
         }
+
         Ok(Input {
             name,
             expected,
@@ -355,6 +369,7 @@ impl Bench {
             "mainstem.sql.state.retention.ms=-1",
         ];
         settings.extend(registry.as_deref());
+
         let server = start_server(&self.broker, port, &self.folder, &settings)?;
         let format = self.format.name();
         let with = |topic| {
@@ -401,6 +416,7 @@ impl Bench {
             .commit_ms
             .map(|interval| format!("SET 'commit.interval.ms' = '{interval}'; "));
         execute(port, &(set.unwrap_or_default() + &create))?;
+
         let began = Instant::now();
         let mut last = before;
         let mut found = Digest::default();
@@ -417,6 +433,7 @@ impl Bench {
                 found = self.digest(query, &output)?;
             }
         }
+
         let seconds = processor_seconds(server.pid())? - before;
         self.peak_mib = self.peak_mib.max(peak_memory(&server)?);
         server.stop(RUN_TIMEOUT)?;
@@ -444,6 +461,7 @@ impl Bench {
                 port.to_string(),
                 self.commit_ms.unwrap_or(CHECKPOINT_MS).to_string(),
             ]);
+
         let mut flink = Process::start("Flink", &mut command, &self.folder.join("flink.log"))?;
         flink.until("its port", RUN_TIMEOUT, |said| said.contains("ready"))?;
         self.flink = Some((flink, port));
@@ -455,6 +473,7 @@ impl Bench {
         let output = self.new_output();
         let name = input.name;
         self.cli(&["topic", "create", &output, "--partitions", "4"])?;
+
         let kafka = format!(
             "'properties.bootstrap.servers' = '{}', 'value.format' = 'json'",
             self.broker.address
@@ -478,12 +497,14 @@ impl Bench {
              CREATE TABLE sink ({columns}) WITH ('connector' = {connector}, 'topic' = '{output}', {kafka})\n\
              INSERT INTO sink {select}\n"
         );
+
         let (flink, port) = self.flink.as_ref().context("Flink does not run")?;
         let before = processor_seconds(flink.pid())?;
         let mut response = String::new();
         let mut connection = TcpStream::connect(("127.0.0.1", *port))?;
         connection.set_read_timeout(Some(RUN_TIMEOUT))?;
         connection.write_all(statements.as_bytes())?;
+
         let (_, jit_share) = jit::share_during(&[flink.pid()], || {
             connection.shutdown(Shutdown::Write)?;
             Ok(connection.read_to_string(&mut response)?)
@@ -509,6 +530,7 @@ impl Bench {
                 "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = {{{columns}}}))"
             )
         };
+
         let bids = table("bids", "auction", BID_COLUMNS);
         let auctions = table("auctions", "id", AUCTION_COLUMNS);
         let query = &QUERIES[index];
@@ -522,6 +544,7 @@ impl Bench {
             ),
             &output,
         ]);
+
         let said = process::capture(
             command.env("PYTHONPATH", sql_peers::duckdb(&self.tools)),
             b"",
@@ -551,6 +574,7 @@ impl Bench {
             ensure!(!response.contains("error_code"), "{statement}: {response}");
             Ok(())
         };
+
         let topics: Vec<String> = (0..options.idle)
             .map(|number| format!("IDLE{number}"))
             .collect();
@@ -559,6 +583,7 @@ impl Bench {
                 "CREATE STREAM {topic} WITH (partitions=1) AS SELECT * FROM bids WHERE price > {number};"
             ))?;
         }
+
         thread::sleep(SETTLING);
         let processes = [
             ("their server", server.pid()),
@@ -569,6 +594,7 @@ impl Bench {
             processor_seconds(processes[1].1)?,
         ];
         thread::sleep(Duration::from_secs(options.idle_seconds));
+
         for ((whose, pid), before) in processes.into_iter().zip(before) {
             let name = |what: &str| format!("{} idle queries, {what} of {whose}", options.idle);
             let share = (processor_seconds(pid)? - before) * 100.0 / options.idle_seconds as f64;
@@ -583,11 +609,13 @@ impl Bench {
                 resident(pid)?,
             );
         }
+
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
         execute(&format!(
             "INSERT INTO bids (auction, price, ts) VALUES ('1', {}, {now});",
             options.idle
         ))?;
+
         let count = options.idle.to_string();
         let mut arguments = vec!["consume", "-n", &count];
         arguments.extend(topics.iter().map(String::as_str));

@@ -50,6 +50,7 @@ impl Options {
             only: None,
         };
         let mut words = arguments.iter();
+
         while let Some(word) = words.next() {
             let value = words
                 .next()
@@ -101,6 +102,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         {
             continue;
         }
+
         let mut rates = [Vec::new(), Vec::new()];
         let mut memory = [Vec::new(), Vec::new()];
         for side in (0..options.runs).flat_map(turns) {
@@ -110,6 +112,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 Side::Ours => process::command(&example),
                 Side::Theirs => process::command("java"),
             };
+
             match side {
                 Side::Ours => command.args(["run", &broker.address, &events, query, &folder]),
                 Side::Theirs => {
@@ -124,6 +127,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 .map(str::parse)
                 .collect::<Result<_, _>>()?;
             ensure!(metrics.len() == 2, "no figures: {said}");
+
             // Thousand events after the first fifth.
             let rate = options.events as f64 * 0.8 / 1e3 / metrics[0];
             println!(
@@ -133,6 +137,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             rates[side as usize].push(rate);
             memory[side as usize].push(metrics[1] / 1024.0);
         }
+
         let [ours, theirs] = rates.map(|of| median(&of));
         let memory = memory.map(|of| median(&of));
         page += &format!(

@@ -23,6 +23,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let count = (options.gib * (1 << 30) / RECORD).to_string();
     let size = RECORD.to_string();
     let mut board = Scoreboard::default();
+
     for &kind in &options.kinds {
         let [port] = broker::free_ports()?;
         let address = format!("localhost:{port}");
@@ -32,6 +33,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
         );
         let settings = [options.durability.settings(kind), &pairs(&own)].concat();
         let broker = Broker::start(&tools, kind, &folder.join(kind.name()), &settings)?;
+
         for run in 0..=options.runs {
             let topic = format!("tls-{run}");
             let produce = [
@@ -45,6 +47,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
                 "-X",
                 "linger.ms=5",
             ];
+
             for (metric, arguments) in [
                 (PRODUCE, &produce[..]),
                 (CONSUME, &["-C", "-o", "beginning"]),
@@ -62,6 +65,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
                     "-c",
                     &count,
                 ]);
+
                 let (seconds_per_gib, _) = measured(&broker, options.gib, client.args(arguments))?;
                 if run > 0 {
                     board.add(metric, kind, 1024.0 / seconds_per_gib);
@@ -70,6 +74,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
             delete_topics(&broker, &[topic])?;
         }
     }
+
     let page = board.page(options);
     println!("\n{page}");
     Ok(fs::write(tools.logs("bench")?.join("tls.md"), page)?)

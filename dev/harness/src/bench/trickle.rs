@@ -53,10 +53,12 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             .filter(|value| *value > 0);
         *option = value.with_context(|| format!("`{}` needs a number above 0", pair[0]))?;
     }
+
     let folder =
         provision::provision(&[])?.run_folder(&format!("bench-trickle-{}", std::process::id()));
     broker::build()?;
     fs::create_dir_all(&folder)?;
+
     let (dev, kafka) = start_example(&folder)?;
     let client = |arguments: &[&str]| {
         let mut command = process::command(broker::binary());
@@ -67,6 +69,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             .stdout(Stdio::piped())
             .spawn()
     };
+
     let mut producer = client(&["produce", "orders"])?;
     let mut consumer = client(&[
         "consume",
@@ -76,6 +79,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         "-X",
         "isolation.level=read_committed",
     ])?;
+
     let (sender, totals) = mpsc::channel();
     let lines = BufReader::new(consumer.stdout.take().context("no pipe")?).lines();
     thread::spawn(move || {
@@ -83,6 +87,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             .map_while(Result::ok)
             .try_for_each(|line| sender.send((Instant::now(), line)))
     });
+
     let input = producer.stdin.take().context("no pipe")?;
     let mut shop = Shop {
         input,
@@ -100,6 +105,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         client.kill()?;
         client.wait()?;
     }
+
     drop(dev);
     measured?.finish()?;
     Ok(fs::remove_dir_all(folder)?)
@@ -111,6 +117,7 @@ fn start_example(folder: &Path) -> Result<(Process, String)> {
     command
         .args(["dev", "--json", "--free-ports", "--data-dir"])
         .arg(folder.join("data"));
+
     let mut dev = Process::start("mainstem dev", &mut command, &folder.join("dev.log"))?;
     dev.until("its addresses", TIMEOUT, |said| said.contains("}\n"))?;
     let addresses: Value = serde_json::from_str(&dev.output())?;
@@ -118,6 +125,7 @@ fn start_example(folder: &Path) -> Result<(Process, String)> {
         .as_str()
         .zip(addresses["sql"].as_str())
         .context("no addresses")?;
+
     for arguments in [
         &[
             "produce",
@@ -275,6 +283,7 @@ impl Shop {
             delays.extend(orders.iter().map(|(sent, _)| arrived - *sent));
             country.counted = counted;
         }
+
         delays.sort();
         Ok(delays)
     }
@@ -315,6 +324,7 @@ impl DeviceWrites {
         let major = rustix::fs::major(device);
         let minor = rustix::fs::minor(device);
         let device = format!("/sys/dev/block/{major}:{minor}");
+
         // Flushes are counted only for a whole disk.
         let file = if Path::new(&device).join("partition").exists() {
             "../stat"

@@ -115,6 +115,7 @@ impl Cluster {
             .chain([CLIENTS])
             .collect();
         network::connect(&hosts)?;
+
         let node = |id| {
             let disk = Disk::create(
                 &folder.join("disks"),
@@ -124,6 +125,7 @@ impl Cluster {
             )?;
             let settings = folder.join(format!("node-{id}.properties"));
             fs::write(&settings, text(id, setup, &disk.folder))?;
+
             let binary = programs
                 .released
                 .as_ref()
@@ -146,6 +148,7 @@ impl Cluster {
             };
             node.format().map(|()| node)
         };
+
         let nodes = layout
             .nodes()
             .into_iter()
@@ -159,6 +162,7 @@ impl Cluster {
         };
         cluster.publish_names()?;
         cluster.start_with_late_brokers()?;
+
         let partitions = PARTITIONS.to_string();
         // A creation that seems to fail may have worked.
         let create = || {
@@ -210,6 +214,7 @@ impl Cluster {
         for node in self.nodes.iter_mut().filter(|node| is_early(node.id)) {
             node.start(programs, folder)?;
         }
+
         let first = self.nodes[0]
             .process
             .as_mut()
@@ -217,6 +222,7 @@ impl Cluster {
         first.until("its start", HEALING_TIMEOUT, |output| {
             output.contains("Listening on ")
         })?;
+
         let mut command = CLIENTS.command(&programs.mainstem.to_string_lossy());
         command.args([
             "group",
@@ -225,6 +231,7 @@ impl Cluster {
             "--bootstrap-server",
             &Self::bootstrap(),
         ]);
+
         // There is no such group, and maybe no coordinator yet.
         let _ = process::capture(&mut command, b"", Duration::from_secs(2));
         self.start_missing()
@@ -447,6 +454,7 @@ impl Cluster {
         {
             return Some(format!("node {name} has not started"));
         }
+
         match self.run_cli_json(
             &["topic", "describe", TOPIC],
             &format!("{}:9092", node.host.address()),
@@ -503,6 +511,7 @@ fn text(
         .iter()
         .chain(settings)
         .for_each(|(key, value)| line(key, value));
+
     let voters: Vec<String> = layout
         .controllers()
         .iter()
@@ -567,6 +576,7 @@ impl Node {
             return Ok(());
         }
         self.starts += 1;
+
         let log = folder.join(format!("node-{}-{}.log", self.id, self.starts));
         // `env` comes between, so that only the node itself is changed.
         let mut command = self.host.command("env");
@@ -581,6 +591,7 @@ impl Node {
                 .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
                 .env("FAKETIME_CACHE_DURATION", "1");
         }
+
         command.arg(&self.binary).arg("server").arg(&self.settings);
         self.process = Some(Process::start(
             &format!("node {}", self.id),

@@ -18,9 +18,11 @@ pub(super) fn tear(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     cluster.note(format_args!(
         "node {victim} is killed, and ends of its logs are torn"
     ))?;
+
     let node = cluster.node(victim);
     node.kill()?;
     let logs = files(&node.disk.folder.join("data"), &["log"])?;
+
     // Only the last segment of a partition can be torn.
     let last = |log: &&PathBuf| {
         let later = logs
@@ -29,6 +31,7 @@ pub(super) fn tear(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
         later.count() == 0
     };
     let last: Vec<&PathBuf> = logs.iter().filter(last).collect();
+
     for _ in 0..1 + random.below(3) {
         let path = last[random.below(last.len())];
         let file = OpenOptions::new().write(true).open(path)?;
@@ -53,12 +56,14 @@ pub(super) fn flip_bits(cluster: &mut Cluster, random: &mut Random) -> Result<()
     cluster.note(format_args!(
         "node {victim} is killed, and bits of its files change"
     ))?;
+
     let node = cluster.node(victim);
     node.kill()?;
     let files = files(
         &node.disk.folder.join("data"),
         &["log", "index", "timeindex", "snapshot"],
     )?;
+
     for _ in 0..1 + random.below(MAX_FLIPPED_BITS) {
         let path = &files[random.below(files.len())];
         let file = OpenOptions::new().read(true).write(true).open(path)?;
@@ -87,6 +92,7 @@ fn files(data: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
         {
             continue;
         }
+
         for file in fs::read_dir(folder.path())? {
             let path = file?.path();
             let extension = path
@@ -97,6 +103,7 @@ fn files(data: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
             }
         }
     }
+
     files.sort();
     files
         .first()

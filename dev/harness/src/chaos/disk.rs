@@ -70,6 +70,7 @@ impl Disk {
                 &self.folder.to_string_lossy(),
             ],
         )?;
+
         let free = free.lines().last().unwrap_or_default().trim().to_owned();
         // The last blocks may be taken meanwhile, so what does not fit is no mistake.
         let _ = run("fallocate", &["--length", &free, &self.filler()]);

@@ -38,6 +38,7 @@ pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
                 return Some(format!("node {} runs, and /livez fails", node.id));
             }
         }
+
         // A single controller is a majority by itself, and the others are then the ones that are cut off.
         for node in responding
             .iter()
@@ -50,6 +51,7 @@ pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
                 ));
             }
         }
+
         let is_broker_away = BROKERS.iter().filter(is_in_touch).count() < BROKERS.len();
         let metrics: Vec<String> = responding
             .iter()
@@ -63,12 +65,14 @@ pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
                 "{active} controllers say that they lead, and a majority exists: {has_quorum}"
             ));
         }
+
         if has_quorum
             && is_broker_away
             && sum(&metrics, UNDER_REPLICATED) + sum(&metrics, OFFLINE) == 0
         {
             return Some("a broker is away, and the metrics miss no replica".to_owned());
         }
+
         if (is_broker_away || !has_quorum)
             && findings(cluster).is_ok_and(|findings| findings.is_empty())
         {
@@ -88,6 +92,7 @@ pub(super) fn check_whole(cluster: &Cluster) -> Result<()> {
         {
             return Some(format!("node {} is not ready", node.id));
         }
+
         let metrics: Vec<String> = cluster
             .nodes
             .iter()
@@ -98,6 +103,7 @@ pub(super) fn check_whole(cluster: &Cluster) -> Result<()> {
                 return Some(format!("{name} adds up to {}", sum(&metrics, name)));
             }
         }
+
         // Its exit code is 1 if something is broken.
         findings(cluster).err().map(|error| format!("{error:#}"))
     })

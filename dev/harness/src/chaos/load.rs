@@ -65,6 +65,7 @@ impl Load {
             2,
             &LIBRDKAFKA_SETTINGS,
         )?;
+
         if topics {
             load.client(
                 cluster,
@@ -89,6 +90,7 @@ impl Load {
             2,
             &Vec::from_iter(settings.lines()),
         )?;
+
         let settings = fs::read_to_string(sources.join("java.properties"))?;
         let mut java = vec!["java".to_owned()];
         java.extend(broker::java_arguments(&Tools::new().kafka_libraries()));
@@ -136,6 +138,7 @@ impl Load {
             &id.to_string(),
         ]);
         command.arg(&history).arg(LONGEST_SECONDS).args(settings);
+
         let log = cluster.folder.join(format!("client-{id}.log"));
         self.clients
             .push(Process::start(&format!("client {id}"), &mut command, &log)?);
@@ -154,6 +157,7 @@ impl Load {
             .args(["judge", TOPIC, &PARTITIONS.to_string()])
             .args(&self.histories)
             .arg("--");
+
         for node in cluster
             .nodes
             .iter()
@@ -165,6 +169,7 @@ impl Load {
                 node.disk.folder.join("data").display()
             ));
         }
+
         let said = process::capture(&mut judge, b"", JUDGE_TIMEOUT)?.ok()?;
         let verdict = Verdict::parse(&serde_json::from_str(&said)?)?;
         ensure!(
@@ -185,6 +190,7 @@ fn end(clients: &mut [Process]) -> Result<()> {
         );
         client.signal("TERM")?;
     }
+
     for client in clients {
         let status = client.wait(END_TIMEOUT)?;
         ensure!(

@@ -159,6 +159,7 @@ pub(super) fn connect(hosts: &[Host]) -> Result<()> {
     run("mount", &["--bind", "/run/netns/hosts", "/etc/hosts"])?;
     run("ip", &["link", "add", "switch", "type", "bridge"])?;
     run("ip", &["link", "set", "switch", "up"])?;
+
     for host in hosts {
         let [name, port] = [format!("host-{}", host.0), format!("port-{}", host.0)];
         run("ip", &["netns", "add", &name])?;

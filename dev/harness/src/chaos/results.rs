@@ -78,6 +78,7 @@ pub(super) fn table(text: &str, order: &[&str]) -> Result<String> {
             .or_default()
             .push(run);
     }
+
     let mut table =
         "| row | episodes | records acknowledged | lost | repeated | other faults | longest pause |\n\
                      |---|---:|---:|---:|---:|---:|---:|\n"
@@ -114,6 +115,7 @@ mod tests {
             commit: "abc".to_owned(),
             ..Run::default()
         };
+
         let text = format!(
             "{HEADING}{}\n{}\n{}\n",
             run("R2", 0, 900),

@@ -189,6 +189,7 @@ fn partition(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     cluster.note(format_args!(
         "packets are dropped around node {victim}, kind {kind}"
     ))?;
+
     match kind {
         // Clients still reach it.
         0 => cluster.isolate(victim)?,
@@ -201,6 +202,7 @@ fn partition(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
         4 => both(random.one_of(&others))?,
         _ => both(CLIENTS)?,
     }
+
     sleep(random.millis(1000..12_000));
     Ok(())
 }
@@ -302,6 +304,7 @@ fn swap_addresses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let first = random.below(ids.len());
     let [a, b] = [ids[first], ids[(first + 1) % ids.len()]];
     cluster.note(format_args!("nodes {a} and {b} swap their addresses"))?;
+
     let hosts = [cluster.node(b).host, cluster.node(a).host];
     for (id, host) in [a, b].into_iter().zip(hosts) {
         // A client that reaches the wrong broker keeps that connection, and no broker can tell it so.
@@ -309,10 +312,12 @@ fn swap_addresses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
         cluster.node(id).kill()?;
         cluster.node(id).host = host;
     }
+
     cluster.start_missing()?;
     sleep(random.millis(2000..8000));
     cluster.note("their names follow")?;
     cluster.publish_names()?;
+
     // Until the clients have given up the connections that they began with the old names.
     sleep(random.millis(5000..6000));
     Ok(())

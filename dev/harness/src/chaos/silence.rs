@@ -126,6 +126,7 @@ fn start_query(cluster: &Cluster) -> Result<Process> {
     ] {
         command.args(["--override", &setting]);
     }
+
     let mut server = Process::start("SQL server", &mut command, &cluster.folder.join("sql.log"))?;
     server.until("its start", HEALING_TIMEOUT, |output| {
         output.contains("SQL is ready at")
@@ -148,6 +149,7 @@ fn silence(cluster: &mut Cluster, case: &Case) -> Result<Range<u64>> {
         let mut create = cluster.cli(&["topic", "create", "single", "-p", "3", "-r", "1"]);
         process::capture(&mut create, b"", HEALING_TIMEOUT)?.ok()?;
     }
+
     sleep(QUIET);
     let controller = cluster.controller().context("no controller leads")?;
     let id = if case.leads_controllers {
@@ -156,12 +158,14 @@ fn silence(cluster: &mut Cluster, case: &Case) -> Result<Range<u64>> {
         controller % 3 + 1
     };
     cluster.note(format_args!("node {id}: {}", case.name))?;
+
     let node = cluster.node(id);
     if case.is_frozen {
         node.freeze()
     } else {
         node.host.unplug()
     }?;
+
     let start = now_ms();
     sleep(SILENCE);
     let fault = start..now_ms();
@@ -175,6 +179,7 @@ fn report(clients: &[(&str, Progress)], faults: &[Range<u64>]) -> Result<()> {
         "    | pause in seconds | {} |",
         CASES.map(|case| case.name).join(" | ")
     );
+
     let mut stuck = Vec::new();
     for (name, progress) in clients {
         let pauses: Vec<_> = faults
@@ -186,6 +191,7 @@ fn report(clients: &[(&str, Progress)], faults: &[Range<u64>]) -> Result<()> {
             .map(|it| format!("{:.1}", (it.end - it.start) as f64 / 1e3))
             .collect();
         println!("    | {name} | {} |", seconds.join(" | "));
+
         if pauses
             .iter()
             .zip(faults)
@@ -194,6 +200,7 @@ fn report(clients: &[(&str, Progress)], faults: &[Range<u64>]) -> Result<()> {
             stuck.push(name);
         }
     }
+
     ensure!(
         stuck.is_empty(),
         "these waited until the silent node came back: {stuck:?}"

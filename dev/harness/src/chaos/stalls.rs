@@ -44,12 +44,14 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     let mut faults = Faults::default();
     let started = Instant::now();
     let mut changes = 0;
+
     while started.elapsed().as_secs() < minutes * 60 {
         let report_at = Instant::now() + REPORT_INTERVAL;
         while Instant::now() < report_at {
             faults.inject(&mut cluster, &mut random)?;
             sleep(random.millis(1000..4000));
         }
+
         for client in &mut clients {
             ensure!(
                 client.ended()?.is_none(),
@@ -57,12 +59,14 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
                 client.errors()
             );
         }
+
         for (name, epoch) in leader_epochs(&cluster)? {
             if epochs.insert(name.clone(), epoch) != Some(epoch) {
                 println!("    the leader epoch of {name} is now {epoch}");
                 changes += 1;
             }
         }
+
         let seconds = started.elapsed().as_secs();
         let records = records_written(&cluster)?;
         let Faults {
@@ -75,6 +79,7 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
             records / 1024
         );
     }
+
     let [producer, _] = &mut clients;
     producer.stop(HEALING_TIMEOUT)?;
     cluster.heal(false)?;
@@ -104,6 +109,7 @@ fn start_clients(cluster: &Cluster) -> Result<[Process; 2]> {
         "-o",
         "json",
     ]);
+
     if let Ok(rate) = env::var("MAINSTEM_TEST_RATE") {
         produce.args(["--rate", &rate]);
     }

@@ -30,6 +30,7 @@ pub(super) fn write_stubs(folder: &Path) -> Result<()> {
         "--filter-platform",
         super::Target::MacOs.triple(),
     ];
+
     let metadata = steps::quiet(
         workspace::cargo()
             .args(arguments)
@@ -44,6 +45,7 @@ pub(super) fn write_stubs(folder: &Path) -> Result<()> {
     let sources: Vec<_> = manifests
         .map(|manifest| Path::new(manifest).with_file_name("src"))
         .collect();
+
     for (name, prefixes) in FRAMEWORKS {
         // It finds nothing if no dependency uses the framework any more.
         let found = Command::new("grep")
@@ -66,6 +68,7 @@ pub(super) fn write_stubs(folder: &Path) -> Result<()> {
             &format!("    symbols: [ {} ]", Vec::from_iter(symbols).join(", ")),
             "...\n",
         ];
+
         let framework = folder.join(format!("{name}.framework"));
         fs::create_dir_all(&framework)?;
         fs::write(framework.join(format!("{name}.tbd")), stub.join("\n"))?;

@@ -32,11 +32,13 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
             symlink("mainstem", home.join(format!("bin/{tool}.sh")))?;
         }
     }
+
     // Apache's tutorials use `config`, and Confluent's use `etc`.
     copy("packaging/config/kafka", &home.join("config"))?;
     copy("packaging/config", &home.join("etc"))?;
     copy("examples/shop", &home.join("examples/shop"))?;
     files::open_folders(&home)?;
+
     let file = output.join(format!(
         "{name}.{}",
         if is_windows { "zip" } else { "tar.gz" }

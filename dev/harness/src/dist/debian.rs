@@ -74,6 +74,7 @@ fn libraries(staging: &Path) -> Result<String> {
         "Source: mainstem\n\nPackage: mainstem\nArchitecture: any\n",
         TEXT,
     )?;
+
     let mut shlibdeps = Command::new("dpkg-shlibdeps");
     let found = steps::quiet(
         shlibdeps

@@ -144,6 +144,7 @@ fn settings(containerfile: &str) -> Result<Value> {
             _ => bail!("cannot make an image with this line of the Containerfile: {line}"),
         }
     }
+
     settings["Env"] = environment.into();
     Ok(settings)
 }

@@ -21,6 +21,7 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
                 .current_dir(workspace::root()),
         )
     };
+
     let triple = platform.triple;
     let tree = cargo(&format!(
         "tree --locked --package mainstem --edges normal,no-proc-macro --prefix none --target {triple}"
@@ -35,6 +36,7 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
     let mut notices =
         "The binary contains these crates. Their sources are at https://crates.io.\n\n".to_owned();
     let mut users_of_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
+
     for package in metadata["packages"]
         .as_array()
         .context("cargo metadata has no packages")?
@@ -50,6 +52,7 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
             users_of_text.entry(text).or_default().push(name.clone());
         }
     }
+
     notices += "\nIt also contains Rust's standard library: MIT OR Apache-2.0\n";
     if platform.is_static() {
         let text = fs::read_to_string(MUSL)
@@ -59,6 +62,7 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
             .or_default()
             .push("the C library musl".to_owned());
     }
+
     for (text, users) in users_of_text {
         notices += &format!("\n==== {}\n\n{text}\n", users.join(", "));
     }

@@ -32,6 +32,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ensure!(said.contains("1 passed"), "no test ran\n{said}");
         Ok(())
     };
+
     let file = fs::read_to_string(workspace::root().join("dev/e2e/tests/acls/server.properties"))?;
     let listeners = format!("USERS://{users},TOOLS://{tools}");
     let settings = file.lines().filter_map(|line| line.split_once('='));

@@ -30,6 +30,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if !session.against_kafka {
         return Ok(());
     }
+
     let kafka = session.broker_of(Kind::Kafka, "reference", &[])?;
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
     let seed = (since.as_secs() * 1000).to_string();

@@ -152,6 +152,7 @@ impl Broker {
             };
             format(Kind::Kafka, &libraries, folder, options)?;
         }
+
         let (process, ready_after) = launch(kind, &libraries, folder, &address, 1, watch)?;
         Ok(Self {
             kind,
@@ -182,6 +183,7 @@ impl Broker {
             folder,
             &[&["--standalone"], options].concat(),
         )?;
+
         let (process, ready_after) = launch(kind, &libraries, folder, &address, 1, |_, _| Ok(()))?;
         Ok(Self {
             kind,
@@ -310,6 +312,7 @@ fn settings(
     for (_, more) in overrides.iter().filter(|(key, _)| *key == "listeners") {
         listeners.push_str(&format!(",{more}"));
     }
+
     let mut text = String::new();
     let mut line =
         |key: &str, value: &str| writeln!(text, "{key}={value}").expect("a string grows");
@@ -320,6 +323,7 @@ fn settings(
     {
         line(key, value);
     }
+
     line("listeners", &listeners);
     line("advertised.listeners", &listeners);
     if has_controller(overrides) {
@@ -328,6 +332,7 @@ fn settings(
             &format!("127.0.0.1:{controller}"),
         );
     }
+
     line("log.dirs", &data.display().to_string());
     if kind == Kind::Mainstem {
         line("mainstem.admin.listener", &format!("127.0.0.1:{admin}"));
@@ -347,6 +352,7 @@ pub(crate) fn free_ports<const N: usize>() -> Result<[u16; N]> {
     const FIRST: u16 = 10_000;
     const COUNT: u16 = 4_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
+
     // Two runs beside each other begin at different places.
     let start = (std::process::id() % 40) as u16 * 100;
     let mut ports = [0; N];
@@ -414,6 +420,7 @@ fn class_archive(libraries: &Path) -> PathBuf {
 pub(super) fn archive_classes(tools: &Tools) -> Result<()> {
     let libraries = tools.kafka_libraries();
     let archive = class_archive(&libraries);
+
     // Java itself refuses what is not of its own version and of the same libraries.
     provision::piece(
         archive.parent().context("a file lies in a folder")?,
@@ -477,16 +484,19 @@ fn launch(
         }
     };
     command.arg(properties);
+
     let log = folder.join(format!("broker-{starts}.log"));
     let started = Instant::now();
     let mut process = Process::start(kind.name(), &mut command, &log)?;
     watch(started, address)?;
+
     let address: std::net::SocketAddr = address.parse()?;
     let connects =
         |_: &str| TcpStream::connect_timeout(&address, Duration::from_millis(200)).is_ok();
     process
         .until("connection", START_TIMEOUT, connects)
         .with_context(|| log.display().to_string())?;
+
     let ready_after = started.elapsed();
     let said = kind.ready();
     process.until(said, START_TIMEOUT, |output| output.contains(said))?;

@@ -37,6 +37,7 @@ fn artifacts() -> Result<Vec<Artifact>> {
         "--no-run",
         "--message-format=json",
     ]);
+
     let messages = process::capture(&mut cargo, b"", BUILD_TIMEOUT)?.ok()?;
     let artifact = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;
@@ -121,6 +122,7 @@ pub(super) fn check_tests_of(
         if ignored.is_empty() {
             continue;
         }
+
         // A program prints the reasons when it is told to run tests that it ignores.
         let reasons = process::capture(
             process::command(&executable).arg("--exact").args(&ignored),
@@ -131,6 +133,7 @@ pub(super) fn check_tests_of(
         let mut tests: Vec<&str> = tests.map(|(name, _)| name).collect();
         found += tests.len();
         tests.retain(|name| session.selected(name));
+
         if let Some(obstacle) = obstacle {
             tests.iter().for_each(|name| session.skip(name, obstacle));
             session.count_ignored(&ignored, tests.into_iter());
@@ -144,6 +147,7 @@ pub(super) fn check_tests_of(
             check_tests(session, &executable, &mut command, timeout)?;
         }
     }
+
     ensure!(found > 0, "no test says that `{runner}` runs it");
     Ok(())
 }
@@ -167,6 +171,7 @@ pub(super) fn check_tests(
         "the tests did not end: {outcome}"
     );
     session.count_ignored(&ignored(program)?, results.iter().map(|(name, _)| *name));
+
     for (name, result) in results {
         let output = output_of(name, &outcome.stdout);
         let passed = result == "ok" && !output.starts_with("skipped: ");

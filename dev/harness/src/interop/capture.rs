@@ -50,10 +50,12 @@ fn run(session: &mut Session<'_>, module: &str, variable: &(&str, OsString)) -> 
         command
     };
     built::check_tests(session, &program, &mut command(), TIMEOUT)?;
+
     let Some(mysqld) = session.tools.mysqld() else {
         session.skip("MySQL", "micromamba is not installed");
         return Ok(());
     };
+
     println!("    on MySQL");
     built::check_tests(
         session,

@@ -34,6 +34,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         }
         return Ok(());
     }
+
     let programs = chaos::prepare(session.tools, broker::binary())?;
     for (name, episodes) in EPISODES {
         session.check(chaos::about(name), || {

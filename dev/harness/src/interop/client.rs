@@ -47,11 +47,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let waits = Unsupported::read()?;
     let names = built::list(&program, &[])?;
     waits.check(&names)?;
+
     let names: Vec<String> = names
         .into_iter()
         .filter(|name| session.selected(name))
         .collect();
     session.count_ignored(&built::ignored(&program)?, names.iter().map(String::as_str));
+
     let (waiting, ready): (Vec<_>, Vec<_>) = names
         .into_iter()
         .partition(|name| session.kind == Kind::Mainstem && waits.reason(name).is_some());
@@ -99,17 +101,20 @@ fn check_each(
         session.check(name, || {
             prepare()?;
             let mut command = process::command(program);
+
             // The end of what it says is shown, and a backtrace would take all of it.
             command
                 .args(["--include-ignored", "--exact", name, "--nocapture"])
                 .env("RUST_BACKTRACE", "0");
             command.envs(environment.iter().map(|(key, value)| (key, value)));
+
             let said = process::capture(&mut command, b"", TIMEOUT)?;
             ensure!(
                 !said.all().contains("skipped "),
                 "it skips itself\n{}",
                 steps::tail(&said.all(), 5)
             );
+
             let said = said.ok()?;
             ensure!(said.contains("1 passed"), "no test ran\n{said}");
             Ok(())
@@ -136,6 +141,7 @@ impl TestBroker {
             .copied()
             .chain(settings)
             .collect();
+
         let broker = session.broker_of(kind, kind.name(), &settings)?;
         Security::add_users(session.tools, &broker.address)?;
         let mut environment = security.environment();

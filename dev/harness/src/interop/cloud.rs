@@ -51,6 +51,7 @@ fn check(session: &mut Session<'_>, is_long: bool) -> Result<()> {
         fs::create_dir_all(session.folder(""))?;
         java.arg(format!("--port={port}"))
             .current_dir(session.folder(""));
+
         let process = emulator.insert(Process::start(
             "the emulator",
             &mut java,

@@ -239,6 +239,7 @@ impl Cluster<'_> {
             "--group",
             group,
         ])?;
+
         let row = state
             .lines()
             .find(|line| line.starts_with(group))
@@ -263,6 +264,7 @@ impl Cluster<'_> {
         for group in &groups {
             group.reads(1)?;
         }
+
         for group in &groups {
             let victim = self.coordinator(group.client.group())?;
             self.nodes.order(&format!("kill {victim}"))?;
@@ -270,6 +272,7 @@ impl Cluster<'_> {
             self.nodes.order(&format!("start {victim}"))?;
             self.in_sync(READ)?;
         }
+
         let ends = ends(&finished(producer)?);
         for group in &mut groups {
             group.reads(ends.values().sum())?;
@@ -341,6 +344,7 @@ pub(super) fn finished(mut producer: Process) -> Result<String> {
         "a value was refused: {}",
         refused.unwrap_or_default()
     );
+
     let total = named(&said, "tool_data")
         .last()
         .context("the producer printed no total")?;

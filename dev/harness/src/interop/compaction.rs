@@ -138,6 +138,7 @@ fn write(session: &Session<'_>) -> Result<StoredLogs> {
         .as_secs()
         .to_string();
     println!("            seed {seed}");
+
     let writer = workspace::root().join(WRITER);
     let mut writer = session.java(&writer.display().to_string());
     process::capture(
@@ -161,6 +162,7 @@ fn compact(
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+
     fs::create_dir_all(&folder)?;
     steps::quiet(Command::new("cp").arg("-r").args([&from.data, &folder]))?;
     let busy = [&SETTINGS[..], &[("log.cleaner.backoff.ms", "100")]].concat();
@@ -173,6 +175,7 @@ fn compact(
             kcat.produce(&["-t", topic, "-p", partition, "-K:"], more)?;
         }
     }
+
     let data = broker.data();
     process::until("end of the compaction", CLIENT_TIMEOUT, || {
         is_clean(&data).map(|is_clean| is_clean.then_some(()))
@@ -251,6 +254,7 @@ fn values(broker: &Broker) -> Result<String> {
             }
         }
     }
+
     let line = |((topic, partition, key), value)| format!("{topic}-{partition} {key}: {value}\n");
     Ok(values.into_iter().map(line).collect())
 }
@@ -265,11 +269,13 @@ fn batches(session: &Session<'_>, data: &Path) -> Result<String> {
                 .map(|path| path.display().to_string()),
         );
     }
+
     let arguments = ["--print-data-log", "--files", &files.join(",")];
     let said = session
         .run_java("org.apache.kafka.tools.DumpLogSegments", &arguments, "")?
         .ok()?;
     ensure!(!said.contains("isvalid: false"), "a batch is damaged");
+
     // What follows are gaps, which compaction leaves.
     let said = said
         .split("\nNon-consecutive offsets")

@@ -40,6 +40,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             described.into_iter().collect::<Result<String>>()?,
         )?;
     }
+
     let recorded = fs::read_to_string(recorded).context(RECORDED)?;
     let subject = session.broker(&[])?;
     let list = fs::read_to_string(workspace::root().join(LIST))?;
@@ -77,6 +78,7 @@ fn describe(broker: &Broker, kind: &str) -> Result<String> {
         )?
         .ok()
     };
+
     let name = if kind == "broker" { "1" } else { "compared" };
     if kind == "topic" {
         run(&[
@@ -88,6 +90,7 @@ fn describe(broker: &Broker, kind: &str) -> Result<String> {
             "1",
         ])?;
     }
+
     let said = run(&[
         "kafka-configs",
         "--describe",
@@ -95,6 +98,7 @@ fn describe(broker: &Broker, kind: &str) -> Result<String> {
         &format!("--{kind}"),
         name,
     ])?;
+
     let data = broker.data().display().to_string();
     Ok(said
         .lines()
@@ -146,10 +150,12 @@ fn compare(kind: &str, theirs: &Settings, ours: &Settings, list: &str) -> Result
             meant.insert(key.to_owned());
         }
     }
+
     ensure!(
         !theirs.is_empty() && !ours.is_empty(),
         "no settings were found"
     );
+
     let keys: BTreeSet<&String> = theirs.keys().chain(ours.keys()).collect();
     let mut problems = Vec::new();
     for key in keys {
@@ -162,6 +168,7 @@ fn compare(kind: &str, theirs: &Settings, ours: &Settings, list: &str) -> Result
             _ => {}
         }
     }
+
     let unknown = meant
         .iter()
         .filter(|key| !theirs.contains_key(*key) && !ours.contains_key(*key));
@@ -225,6 +232,7 @@ mod tests {
             Some("and it does not"),
         );
         check(one, two, "topic a.b two is better", Some("1 there"));
+
         let more = "  c.d=1 sensitive=false synonyms={}\n";
         check(&format!("{one}{more}"), one, "", Some("we do not have it"));
         check(one, &format!("{one}{more}"), "", Some("only we have it"));

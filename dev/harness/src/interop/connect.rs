@@ -196,6 +196,7 @@ impl Lines {
         if let Some(writer) = self.writer.take() {
             writer.join().expect("the writer does not panic")?;
         }
+
         let written = self.written.load(SeqCst);
         let mut found = Vec::new();
         let all = process::until("arrival of all lines", CLIENT_TIMEOUT, || {

@@ -51,6 +51,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         },
     );
     broker.stop()?;
+
     let dump = Dump::new(broker.data(), libraries);
     for (topic, parts) in [
         (

@@ -22,15 +22,18 @@ pub(super) fn run_setups(session: &mut Session<'_>) -> Result<()> {
             &["mariadb", "sqlite", "sessions::", "capture::"],
         )?;
     }
+
     run_with(
         session,
         Some(("MAINSTEM_TEST_DATABASES", "unusual".as_ref())),
         &["sqlite", "capture::"],
     )?;
+
     let Some(mysqld) = session.tools.mysqld() else {
         session.skip("MySQL", "micromamba is not installed");
         return Ok(());
     };
+
     run_with(
         session,
         Some(("MAINSTEM_TEST_MYSQLD", mysqld.as_os_str())),
@@ -56,6 +59,7 @@ fn run_with(
         ])
         .args(skipped.iter().flat_map(|name| ["--skip", name]))
         .envs(variable);
+
     if let Some((name, value)) = variable {
         println!("    with {name}={}", value.display());
     }

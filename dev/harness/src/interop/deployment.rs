@@ -93,6 +93,7 @@ pub(super) fn run_checks(session: &mut Session<'_>, checks: &[Check], packages: 
                 .for_each(|(_, name)| session.skip(name, &reason));
         }
     };
+
     for (function, name) in checks {
         let mut python = isolated("python3");
         python

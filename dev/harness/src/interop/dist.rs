@@ -85,6 +85,7 @@ fn check_services(
             .args(arguments);
         process::capture(&mut command, b"", TIMEOUT)?.ok().map(drop)
     };
+
     let obstacle = install(&["nothing".as_ref()]).err();
     for (name, kind, format) in [
         (

@@ -89,6 +89,7 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+
     let mut python = process::command("python3");
     python
         .arg("-B")
@@ -124,6 +125,7 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
         )
         .env("NO_PROXY", "127.0.0.1")
         .env("AWS_EC2_METADATA_DISABLED", "true");
+
     let servers = [
         (
             "SEAWEEDFS",
@@ -138,6 +140,7 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
             "no emulator of Firestore",
         ),
     ];
+
     for (variable, path, checks, reason) in
         servers.into_iter().take(if set == "long" { 2 } else { 1 })
     {
@@ -168,6 +171,7 @@ pub(super) fn run_checks(
             Some(error) => session.fail(name, &anyhow!("{error}")),
         }
     }
+
     outcome
         .stderr
         .lines()

@@ -26,12 +26,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         } else {
             kafka.stop()?;
         }
+
         let opened = Broker::open(session.tools, session.kind, &folder, &[]);
         let Ok(broker) =
             opened.map_err(|error| session.fail(&format!("opens a {name} folder"), &error))
         else {
             continue;
         };
+
         session.pass(&format!("opens a {name} folder"), broker.ready_after);
         let again = ClientView::by(session, &broker);
         let again = match again {
@@ -41,11 +43,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
                 continue;
             }
         };
+
         for ((topic, before), (_, after)) in view.records.iter().zip(&again.records) {
             session.check(&format!("serves the records of `{topic}` ({name})"), || {
                 same(topic, after, before)
             });
         }
+
         session.check(&format!("knows the group's offsets ({name})"), || {
             same("offsets", &again.offsets, &view.offsets)
         });
@@ -56,6 +60,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             check_continues(&broker, &view)
         });
     }
+
     for founder in [Kind::Kafka, session.kind] {
         report(
             session,
@@ -63,6 +68,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             |session| round_trip(session, founder),
         );
     }
+
     for (kind, formatter) in [
         (Kind::Kafka, Kind::Mainstem),
         (session.kind, Kind::Kafka),
@@ -105,22 +111,26 @@ fn round_trip(session: &Session<'_>, founder: Kind) -> Result<()> {
         Kind::Kafka => &[session.kind, Kind::Kafka, session.kind][..],
         Kind::Mainstem => &[Kind::Kafka, session.kind],
     };
+
     for (turn, &kind) in turns.iter().enumerate() {
         // What Kafka has turned on stays on while others have the folder.
         if broker.kind == Kind::Kafka {
             let found = finalized_features(session, &broker)?;
             same("features", &found, features.get_or_insert(found.clone()))?;
         }
+
         broker.stop()?;
         drop(mem::replace(
             &mut broker,
             Broker::open(session.tools, kind, &folder, &[])?,
         ));
+
         let who = format!("{} in turn {turn}", kind.name());
         let again = ClientView::of(session, &broker, &made)?;
         for ((topic, before), (_, after)) in view.records.iter().zip(&again.records) {
             same(&format!("records of `{topic}` by {who}"), after, before)?;
         }
+
         same(&format!("offsets by {who}"), &again.offsets, &view.offsets)?;
         same(
             &format!("settings by {who}"),
@@ -152,6 +162,7 @@ fn change(session: &Session<'_>, broker: &Broker, turn: usize) -> Result<String>
         CLIENT_TIMEOUT,
     )?
     .ok()?;
+
     let setting = format!("max.message.bytes={}", 2_000_000 + turn);
     let arguments = ["--alter", "--topic", "rolled", "--add-config", &setting];
     process::capture(
@@ -160,6 +171,7 @@ fn change(session: &Session<'_>, broker: &Broker, turn: usize) -> Result<String>
         CLIENT_TIMEOUT,
     )?
     .ok()?;
+
     let kcat = Kcat {
         address: &broker.address,
     };
@@ -168,6 +180,7 @@ fn change(session: &Session<'_>, broker: &Broker, turn: usize) -> Result<String>
         "one\ntwo\n",
     )?;
     kcat.produce(&["-t", "plain", "-p", "2"], &format!("turn {turn}\n"))?;
+
     let rest = kcat
         .run(&["-G", "readers", "-q", "-e", "-f", "%s\n", "plain"], "")?
         .ok()?;
@@ -203,6 +216,7 @@ fn begins_with_what_was_left(session: &Session<'_>, kind: Kind, formatter: Kind)
         &session.folder("formatted"),
         (formatter, &options),
     )?;
+
     for _ in 0..2 {
         let java = Java::new(session, &broker);
         let described = process::capture(
@@ -216,6 +230,7 @@ fn begins_with_what_was_left(session: &Session<'_>, kind: Kind, formatter: Kind)
             .find(|line| line.contains("metadata.version"))
             .unwrap_or_default();
         contains("features", version, "FinalizedVersionLevel: 4.0-IV3")?;
+
         // Ours keeps the credentials, and cannot be asked for them yet.
         if kind == Kind::Kafka {
             let arguments = ["--describe", "--entity-type", "users"];
@@ -227,6 +242,7 @@ fn begins_with_what_was_left(session: &Session<'_>, kind: Kind, formatter: Kind)
             .ok()?;
             contains("users", &users, "SCRAM-SHA-256=iterations=5000")?;
         }
+
         broker.stop()?;
         broker.restart()?;
     }
@@ -250,6 +266,7 @@ fn write(session: &Session<'_>, broker: &Broker) -> Result<()> {
         CLIENT_TIMEOUT,
     )?
     .ok()?;
+
     let kcat = Kcat {
         address: &broker.address,
     };
@@ -269,6 +286,7 @@ fn write(session: &Session<'_>, broker: &Broker) -> Result<()> {
         ],
         &lines,
     )?;
+
     let keyed: String = (0..1000).map(|n| format!("k{}:{n}\n", n % 50)).collect();
     kcat.produce(&["-t", "plain", "-K:"], &keyed)?;
     kcat.produce(
@@ -280,6 +298,7 @@ fn write(session: &Session<'_>, broker: &Broker) -> Result<()> {
     for codec in ["gzip", "snappy", "lz4", "zstd"] {
         kcat.produce(&["-t", codec, "-p", "3", "-z", codec], &lines)?;
     }
+
     kcat.run(
         &[
             "-G",
@@ -331,6 +350,7 @@ impl ClientView {
             });
             records.push((topic.to_owned(), lines.join("\n")));
         }
+
         let java = Java::new(session, broker);
         let groups = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
         let arguments = ["--describe", "--group", "readers", "--offsets"];
@@ -341,6 +361,7 @@ impl ClientView {
             .map(|row| row.split_whitespace().take(6).collect::<Vec<_>>().join(" "))
             .collect();
         rows.sort();
+
         let arguments = ["--describe", "--topic", "rolled"];
         let described = process::capture(
             &mut java.command("org.apache.kafka.tools.ConfigCommand", &arguments),
@@ -348,12 +369,14 @@ impl ClientView {
             CLIENT_TIMEOUT,
         )?
         .ok()?;
+
         // Each line goes on with where the value comes from.
         let settings = described
             .lines()
             .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         let mut settings: Vec<&str> = settings.collect();
         settings.sort_unstable();
+
         let settings = settings.join("\n");
         Ok(Self {
             records,
@@ -371,6 +394,7 @@ fn check_continues(broker: &Broker, view: &ClientView) -> Result<()> {
         &["-t", "rolled", "-p", "0", "-X", "enable.idempotence=true"],
         "one more\n",
     )?;
+
     let found = kcat.consume(&["-t", "rolled", "-p", "0", "-o", "-1"], "%o %s\n")?;
     let before = view
         .records
@@ -378,6 +402,7 @@ fn check_continues(broker: &Broker, view: &ClientView) -> Result<()> {
         .find(|(topic, _)| topic == "rolled")
         .map_or(0, |(_, lines)| lines.lines().count());
     same("the next record", &found, &format!("{before} one more\n"))?;
+
     let rest = kcat
         .run(&["-G", "readers", "-q", "-e", "-f", "%p %o\n", "plain"], "")?
         .ok()?;

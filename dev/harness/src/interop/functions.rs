@@ -38,11 +38,13 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
         steps::quiet(install.arg(&compilers).args(COMPILERS))?;
         Ok(())
     })?;
+
     let mut path = vec![
         compilers.join("node_modules/.bin"),
         tools.root.join("rust-wasm/bin"),
     ];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
+
     // Readers wait for the transactions of a killed server.
     let settings = [(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
@@ -62,6 +64,7 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
     python
         .env("PATH", env::join_paths(path)?)
         .env("PYTHONPATH", files::libraries(tools));
+
     if let Some(go) = provision::go(tools)? {
         python.env("GO", go);
     } else {

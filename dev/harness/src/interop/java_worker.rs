@@ -25,6 +25,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let pom = provision::pom_of(&ARTIFACTS);
     provision::piece(&jars, &pom, || provision::fetch_libraries(&jars, &pom))?;
     provision::python_packages(&datasette, &["datasette==0.65.5"])?;
+
     let [port] = broker::free_ports()?;
     let listener = format!("SASL_PLAINTEXT://127.0.0.1:{port}");
     let settings = [
@@ -41,6 +42,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ),
         ("super.users", "User:ANONYMOUS;User:admin"),
     ];
+
     let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
     let database = Postgres::start(&session.folder("broker"))?;
     database.run("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);")?;

@@ -64,11 +64,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             compressed(kcat, codec)
         });
     }
+
     for acks in ["0", "1", "all"] {
         session.check(&format!("produces with acks={acks}"), || {
             acknowledged(kcat, acks)
         });
     }
+
     session.check("produces idempotently", || idempotent(kcat));
     session.check("refuses a record that is too large", || too_large(kcat));
     session.check("says that a topic is not there", || not_there(kcat));
@@ -95,6 +97,7 @@ fn lists(kcat: Kcat<'_>, broker: &Broker) -> Result<()> {
     )?;
     contains("-L", &list, "topic \"listed\" with 4 partitions:\n")?;
     contains("-L", &list, "partition 3, leader 1, replicas: 1, isrs: 1\n")?;
+
     let one = kcat.run(&["-L", "-J", "-t", "listed"], "")?.ok()?;
     let one: serde_json::Value = serde_json::from_str(&one)?;
     ensure!(
@@ -125,6 +128,7 @@ fn keys(kcat: Kcat<'_>) -> Result<()> {
         .map(|number| format!("k{}:{number}\n", number % 20))
         .collect();
     kcat.produce(&["-t", "keyed", "-K:"], &lines)?;
+
     let found = kcat.consume(&["-t", "keyed"], "%p %k %s\n")?;
     let mut partitions = BTreeSet::new();
     for key in (0..20).map(|key| format!("k{key}")) {
@@ -142,6 +146,7 @@ fn keys(kcat: Kcat<'_>) -> Result<()> {
         );
         partitions.extend(homes);
     }
+
     ensure!(partitions.len() > 1, "all keys lie in one partition");
     Ok(())
 }

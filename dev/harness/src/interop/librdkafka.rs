@@ -156,6 +156,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         if units.is_empty() {
             continue;
         }
+
         // Some tests count on members that join at once to share a generation.
         let settings = [
             ("auto.create.topics.enable", creates),
@@ -173,6 +174,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             if scenario == "sasl" { SASL } else { &[] },
         ]
         .concat();
+
         if several {
             let settings = [&settings[..], REPLICATED].concat();
             let setup = Setup {
@@ -197,12 +199,14 @@ fn prepare_java(session: &Session<'_>) -> Result<PathBuf> {
     if home.exists() {
         fs::remove_dir_all(&home)?;
     }
+
     fs::create_dir_all(home.join("bin"))?;
     symlink(kafka.join("libs"), home.join("libs"))?;
     for script in fs::read_dir(kafka.join("bin"))? {
         let script = script?;
         symlink(script.path(), home.join("bin").join(script.file_name()))?;
     }
+
     let run_class = home.join("bin/kafka-run-class.sh");
     let java = "exec java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
     fs::write(
@@ -210,6 +214,7 @@ fn prepare_java(session: &Session<'_>) -> Result<PathBuf> {
         format!("#!/bin/sh\n{java} -cp \"$CLASSPATH:$KAFKA_PATH/libs/*\" \"$@\"\n"),
     )?;
     fs::set_permissions(&run_class, fs::Permissions::from_mode(0o755))?;
+
     // The tests would do this themselves, several at once.
     let programs = session.tools.librdkafka().join("tests/java");
     steps::quiet(
@@ -240,6 +245,7 @@ fn run_units(
         &configuration,
         format!("metadata.broker.list={brokers}\n{own}"),
     )?;
+
     let queue = Mutex::new(units.into_iter());
     let (results, done) = mpsc::channel();
     let runner = Runner {
@@ -260,12 +266,14 @@ fn run_units(
                         break;
                     };
                     let started = Instant::now();
+
                     // One more try: a few of these judge the time that a busy machine took.
                     let mut result = runner.run(&unit);
                     let again = result.is_err();
                     if again {
                         result = runner.run(&unit);
                     }
+
                     if results
                         .send((unit, again, result, started.elapsed()))
                         .is_err()
@@ -275,6 +283,7 @@ fn run_units(
                 }
             });
         }
+
         drop(results);
         for (unit, again, result, elapsed) in done {
             let name = unit.name();
@@ -307,6 +316,7 @@ impl Runner {
             .logs
             .join(format!("{}.log", unit.name().replace(['/', ' '], "+")));
         fs::write(&log, outcome.all())?;
+
         let shown = plain(&outcome.all());
         ensure!(
             outcome.status.success(),
@@ -315,6 +325,7 @@ impl Runner {
             log.display(),
             failure_lines(&shown)
         );
+
         for name in &unit.names {
             ensure!(
                 verdict(&shown, name) == Some("PASSED"),
@@ -322,6 +333,7 @@ impl Runner {
                 verdict(&shown, name)
             );
         }
+
         if let Some(part) = unit.filter() {
             let ran = shown
                 .lines()
@@ -342,6 +354,7 @@ impl Runner {
         runner
             .args(["-p1", "-L", "-V", KAFKA, "-s", scenario])
             .current_dir(&self.tests);
+
         // Where CI is set, the runner skips its latency tests, which would then count as failed.
         runner.env_remove("CI");
         runner
@@ -351,6 +364,7 @@ impl Runner {
         runner
             .env("KAFKA_PATH", &self.kafka_home)
             .env("BROKERS", &self.brokers);
+
         // Left alone, the runner takes its seed from the clock, and two that start in the same microsecond make the
         // same topics and groups.
         static SEED: AtomicU32 = AtomicU32::new(1);
@@ -368,6 +382,7 @@ impl Runner {
                 "classic"
             },
         );
+
         if let Some(part) = unit.filter() {
             runner.env("SUBTESTS", part);
         }
@@ -433,6 +448,7 @@ fn units(list: &str) -> Result<Vec<Unit>> {
             "{line}: what is `{}`?",
             unknown.unwrap_or(&"")
         );
+
         let scenario = SCENARIOS
             .into_iter()
             .find(|scenario| flags.contains(scenario))
@@ -474,6 +490,7 @@ fn every_test_is_listed(source: &str, passing: &str, absent: &str) -> Result<()>
         "in neither list: {}",
         missing.join(", ")
     );
+
     for line in entries(absent) {
         ensure!(
             line.split_once(' ')

@@ -117,6 +117,7 @@ fn produce_through_a_kill(
     feed.args(["-c", r#"exec "$@" < "$0""#])
         .arg(file)
         .args(words);
+
     let mut producer = Process::start("kcat", &mut feed, &folder.join("torn.log"))?;
     let there = process::until("first records", CLIENT_TIMEOUT, || {
         let kcat = Kcat {
@@ -136,6 +137,7 @@ fn produce_through_a_kill(
     broker.kill()?;
     ensure!(there < LINES, "all records had come before the kill");
     broker.restart()?;
+
     let status = producer.wait(TRANSFER_TIMEOUT)?;
     ensure!(
         status.success(),
@@ -177,6 +179,7 @@ fn with_java(java: Java<'_>, topic: &str, file: &Path, folder: &Path) -> Result<
         "--max-messages",
         &count,
     ];
+
     let arguments = [&arguments[..], &["--timeout-ms", "30000"]].concat();
     let mut command = java.command(
         "org.apache.kafka.tools.consumer.ConsoleConsumer",
@@ -264,6 +267,7 @@ fn access_log(tools: &Tools) -> Result<PathBuf> {
         };
         fs::write(folder.join("nginx.conf"), fill(NGINX))?;
         fs::write(folder.join("visitors.lua"), fill(VISITORS))?;
+
         let find = "find -L /usr/share/doc -type f -size -8k -printf '/%P\\n' | grep -E '^[A-Za-z0-9/._-]+$' | sort | head -n 5000";
         let pages = steps::quiet(std::process::Command::new("sh").args(["-c", find]))?;
         fs::write(folder.join("pages.txt"), pages)?;
@@ -271,6 +275,7 @@ fn access_log(tools: &Tools) -> Result<PathBuf> {
         nginx
             .args(["-g", "daemon off;", "-c"])
             .arg(folder.join("nginx.conf"));
+
         let mut nginx = Process::start("nginx", &mut nginx, &folder.join("nginx.log"))?;
         let address = format!("127.0.0.1:{port}");
         nginx.until("connection", CLIENT_TIMEOUT, |_| {

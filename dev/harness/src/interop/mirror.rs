@@ -44,6 +44,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ];
         session.broker_of(kind, name, &[SETTINGS, &own].concat())
     };
+
     let old = start(Kind::Kafka, "old", &logins[0])?;
     let new = start(Kind::Mainstem, "new", &logins[1])?;
     let logs = session.logs()?;
@@ -199,6 +200,7 @@ impl Clusters<'_> {
                 records(self.new, "orders").len() > before
             })?;
             self.write("orders", round * 1000 + 500..round * 1000 + 1000, &[])?;
+
             match round {
                 0..10 => {
                     mirror.kill()?;
@@ -273,6 +275,7 @@ impl Clusters<'_> {
         ] {
             mainstem(self.old, line)?;
         }
+
         mainstem(
             self.new,
             "acl allow mirror all --topic * --group * --transactional-id *",
@@ -282,6 +285,7 @@ impl Clusters<'_> {
             &["-t", "scans", "-X", "message.max.bytes=4000000"],
             &"x".repeat(3_000_000),
         )?;
+
         let login = |alias: &str| {
             format!(
                 "{alias}.security.protocol=SASL_PLAINTEXT\n{alias}.sasl.mechanism=PLAIN\n\
@@ -290,15 +294,18 @@ impl Clusters<'_> {
         };
         let file = self.logs.join("logins.properties");
         fs::write(&file, login("old") + &login("new"))?;
+
         let mut mirror = self.start(
             "logins",
             &[&file.display().to_string(), "--from", old, "--to", new],
         )?;
         self.copied(&mut mirror, "scans", "scans")?;
+
         let shows = |line, text| mainstem(self.new, line).is_ok_and(|said| said.contains(text));
         mirror.until("ACLs and offsets", TIMEOUT, |_| {
             shows("acl list", "User:clerk") && shows("group describe idle", "expired")
         })?;
+
         let acls = mainstem(self.new, "acl list")?;
         let of_clerk: Vec<_> = acls
             .lines()
@@ -322,6 +329,7 @@ impl Clusters<'_> {
             "status.storage.",
             "config.storage.",
         ];
+
         let factors = factors
             .map(|prefix| format!("{prefix}replication.factor=1\n"))
             .concat();
@@ -334,6 +342,7 @@ impl Clusters<'_> {
                 self.old.address, self.new.address
             ),
         )?;
+
         let java = |name: &str| {
             let mut command =
                 broker::java(libraries, "org.apache.kafka.connect.mirror.MirrorMaker");
@@ -343,6 +352,7 @@ impl Clusters<'_> {
                 &self.logs.join(format!("{name}.log")),
             )
         };
+
         for turn in 0..3 {
             self.write("events", turn * 1000..turn * 1000 + 1000, &[])?;
             let mut mirror = if turn == 1 {
@@ -358,11 +368,13 @@ impl Clusters<'_> {
                 java(&format!("java-{turn}"))?
             };
             self.copied(&mut mirror, "events", "A.events")?;
+
             if turn == 1 {
                 mainstem(
                     self.old,
                     "group reset audit --topic events --to-offset 1234 --execute",
                 )?;
+
                 let source = workspace::root().join("interop/mirror/Checkpoints.java");
                 process::until("exact checkpoint", TIMEOUT, || {
                     let mut command = broker::java(libraries, &source.display().to_string());
@@ -379,6 +391,7 @@ impl Clusters<'_> {
                     "there are no heartbeats"
                 );
             }
+
             // A JVM that ends on a signal has no exit code of 0.
             mirror.signal("TERM")?;
             mirror.wait(TIMEOUT)?;

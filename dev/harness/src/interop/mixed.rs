@@ -35,6 +35,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         KAFKA[2],
         KAFKA[3],
     ];
+
     let mut member = session.broker_of(session.kind, "member", &settings)?;
     session.check("joins the cluster with all its features on", || {
         joins(&kafka, &member)
@@ -120,6 +121,7 @@ fn copies(java: Java<'_>, kafka: &Broker, member: &mut Broker) -> Result<()> {
         "2:1,1:2",
     ];
     process::capture(&mut java.command(TOPICS, &arguments), b"", CLIENT_TIMEOUT)?.ok()?;
+
     let at_kafka = Kcat {
         address: &kafka.address,
     };
@@ -128,12 +130,14 @@ fn copies(java: Java<'_>, kafka: &Broker, member: &mut Broker) -> Result<()> {
             .map(|number| format!("{number}\n"))
             .collect::<String>()
     };
+
     for partition in PARTITIONS {
         at_kafka.produce(
             &["-t", "copied", "-p", partition, "-X", "acks=all"],
             &numbers(0..1000),
         )?;
     }
+
     member.kill()?;
     for partition in PARTITIONS {
         let found = at_kafka.consume(&["-t", "copied", "-p", partition], "%s\n")?;
@@ -143,6 +147,7 @@ fn copies(java: Java<'_>, kafka: &Broker, member: &mut Broker) -> Result<()> {
             &numbers(1000..2000),
         )?;
     }
+
     member.restart()?;
     process::until("both in sync again", CLIENT_TIMEOUT, || {
         let list = at_kafka.run(&["-L", "-t", "copied"], "")?.ok()?;
@@ -188,6 +193,7 @@ fn forwards(java: Java<'_>, kafka: &Broker, member: &Broker) -> Result<()> {
     process::until("the topic at Kafka", CLIENT_TIMEOUT, || {
         Ok(is_there(&kafka.address)?.then_some(()))
     })?;
+
     let delete = ["--delete", "--topic", "forwarded"];
     process::capture(&mut java.command(TOPICS, &delete), b"", CLIENT_TIMEOUT)?.ok()?;
     process::until("no topic", CLIENT_TIMEOUT, || {

@@ -49,6 +49,7 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
         "test_cases",
         Vec::new(),
     )?;
+
     let Some(environment) = install(session.tools)? else {
         return Ok(());
     };
@@ -107,6 +108,7 @@ fn install(tools: &Tools) -> Result<Option<Environment>> {
     if !server.exists() {
         return Ok(None);
     }
+
     provision::python_packages(&packages, &[PYMONGO])?;
     Ok(Some(vec![
         ("MONGOD", server.into()),

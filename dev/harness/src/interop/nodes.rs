@@ -134,6 +134,7 @@ impl Nodes {
         let addresses: Vec<String> = ports[..COUNT].iter().map(address).collect();
         let controllers: Vec<String> = ports[COUNT..].iter().map(address).collect();
         let mut nodes = Vec::new();
+
         for (index, rack) in setup.racks.into_iter().enumerate() {
             let folder = folder.join(format!("{}", index + 1));
             fs::create_dir_all(&folder)?;
@@ -146,11 +147,13 @@ impl Nodes {
                     .map(|&(key, value)| (key, value.to_owned())),
             );
             settings.retain(|_, value| value != DEFAULT);
+
             let lines: String = settings
                 .iter()
                 .map(|(key, value)| format!("{key}={value}\n"))
                 .collect();
             fs::write(folder.join("server.properties"), lines)?;
+
             let libraries = tools.kafka_libraries();
             let Setup { kind, java, .. } = setup;
             nodes.push(Node {
@@ -162,6 +165,7 @@ impl Nodes {
                 starts: 0,
             });
         }
+
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let control = listener.local_addr()?;
         let (started, outcome) = mpsc::channel();
@@ -174,6 +178,7 @@ impl Nodes {
                 serve(&listener, &kept);
             }
         });
+
         let nodes = Self {
             addresses,
             controllers,
@@ -306,6 +311,7 @@ impl Node {
             return Ok(());
         }
         self.starts += 1;
+
         let mut command = match self.kind {
             Kind::Kafka => {
                 let mut command = process::command("java");
@@ -322,6 +328,7 @@ impl Node {
             }
         };
         command.arg(self.folder.join("server.properties"));
+
         let log = self.folder.join(format!("broker-{}.log", self.starts));
         self.process = Some(Process::start(self.kind.name(), &mut command, &log)?);
         Ok(())
@@ -444,6 +451,7 @@ impl Command {
             .and_then(|id| id.checked_sub(1))
             .filter(|index| *index < COUNT);
         let index = index.with_context(|| format!("no node `{id}`; there are 1 to {COUNT}"))?;
+
         match verb {
             "kill" => Ok(Self::Kill(index)),
             "stop" => Ok(Self::Stop(index)),

@@ -72,6 +72,7 @@ pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
         "console/health-clusters",
     ]
     .map(|file| node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]));
+
     for run in
         nodes.map(|mut node| thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT)))
     {
@@ -120,6 +121,7 @@ fn report(session: &mut Session<'_>, said: &Outcome) -> Result<()> {
             session.skip(name, "Node's test runner skipped it");
             continue;
         }
+
         session.check(name, || {
             if result.starts_with("ok ") {
                 Ok(())
@@ -128,6 +130,7 @@ fn report(session: &mut Session<'_>, said: &Outcome) -> Result<()> {
             }
         });
     }
+
     ensure!(
         said.status.success() || !session.failed.is_empty(),
         "the tests did not end well: {said}"

@@ -86,6 +86,7 @@ fn totals(tools: &Tools, folder: PathBuf) -> Result<()> {
             WORKERS,
         )
     };
+
     let workers = [worker("worker-1")?, worker("worker-2")?];
     let mut pipeline = Pipeline {
         nodes,
@@ -94,6 +95,7 @@ fn totals(tools: &Tools, folder: PathBuf) -> Result<()> {
         folder,
     };
     pipeline.create()?;
+
     let input = File::create(pipeline.input())?;
     let is_over = AtomicBool::new(false);
     let (killed, written) = thread::scope(|scope| {
@@ -137,6 +139,7 @@ impl Pipeline {
             &format!("bootstrap.servers={}", self.nodes.bootstrap()),
         ]);
         command.args(["--override", &format!("listeners={url}")]);
+
         let mut server = Process::start(
             "mainstem sql server",
             &mut command,
@@ -160,6 +163,7 @@ impl Pipeline {
             CLIENT_TIMEOUT,
         )?
         .ok()?;
+
         let source = json!({
             "connector.class": "FileStreamSource",
             "file": self.input(),
@@ -171,6 +175,7 @@ impl Pipeline {
             "transaction.boundary.interval.ms": 500,
             "errors.restart.delay.ms": 500,
         });
+
         let sink = json!({
             "connector.class": "JdbcSink",
             "connection.url": format!("jdbc:sqlite:{}", self.database().display()),

@@ -60,6 +60,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
                     ])
                     .arg(&folder),
             )?;
+
             let Some(go) = &go else { return Ok(()) };
             fs::write(folder.join("pgx.go"), &source)?;
             fs::write(
@@ -102,6 +103,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     } else {
         session.skip("pgx", "there is no Go");
     }
+
     check(
         session,
         "topics, pushdown, subscriptions and limits",

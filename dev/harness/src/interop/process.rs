@@ -264,6 +264,7 @@ impl Process {
             if found(&said) {
                 return Ok(());
             }
+
             if let Some(status) = ended {
                 bail!(
                     "{} ended ({status}) before {what}\n{}",
@@ -271,6 +272,7 @@ impl Process {
                     steps::tail(&said, 25)
                 );
             }
+
             if started.elapsed() > timeout {
                 bail!(
                     "{}: no {what} within {}\n{}",

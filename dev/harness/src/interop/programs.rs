@@ -99,6 +99,7 @@ fn check_program(
             &process::capture(command, b"", 3 * CLIENT_TIMEOUT)?.ok()?,
             OUTPUT,
         )?;
+
         // Each page says that the offset is committed.
         let mut rest = process::command(broker::binary());
         rest.args([

@@ -464,6 +464,7 @@ pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
     if missing.is_empty() {
         return Ok(());
     }
+
     println!("    installing {}", missing.join(", "));
     let apt = || {
         let mut apt = Command::new("apt-get");
@@ -541,6 +542,7 @@ fn sql_clients(tools: &Tools) -> Result<()> {
                 ])
                 .arg(&folder);
             steps::quiet(create.args(["python=3.12", "pip", "nodejs=22"]))?;
+
             let mut pip = Command::new(folder.join("bin/python"));
             pip.args([
                 "-m",
@@ -551,6 +553,7 @@ fn sql_clients(tools: &Tools) -> Result<()> {
                 "ignore",
             ]);
             steps::quiet(pip.args(SQL_PYTHON_CLIENTS))?;
+
             let path = std::env::var_os("PATH").unwrap_or_default();
             let path = std::env::join_paths(
                 [folder.join("bin")]
@@ -758,6 +761,7 @@ fn security_clients(tools: &Tools) -> Result<()> {
             let mut npm = Command::new("npm");
             npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
             steps::quiet(npm.arg(&folder).arg(KAFKAJS))?;
+
             let Some(go) = &go else { return Ok(()) };
             fs::write(folder.join("login.go"), &source)?;
             let module = format!(
@@ -817,6 +821,7 @@ fn librdkafka_sources(tools: &Tools) -> Result<()> {
         fs::write(&manifest, MANIFEST.replace("VERSION", version))?;
         fs::create_dir_all(folder.join("src"))?;
         fs::write(folder.join("src/lib.rs"), "")?;
+
         let arguments = [
             "metadata",
             "--format-version=1",
@@ -834,12 +839,14 @@ fn librdkafka_sources(tools: &Tools) -> Result<()> {
             "the crate is {}",
             package["version"]
         );
+
         let manifest = PathBuf::from(package["manifest_path"].as_str().context("no path")?);
         let source = manifest.with_file_name("librdkafka");
         let copy = tools.librdkafka();
         if copy.exists() {
             fs::remove_dir_all(&copy)?;
         }
+
         steps::quiet(Command::new("cp").arg("-r").arg(source).arg(&copy))?;
         // What the crate's archive does not keep.
         steps::quiet(

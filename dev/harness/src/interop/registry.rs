@@ -31,6 +31,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     let Some(go) = provision::go(tools)? else {
         return Ok(());
     };
+
     let folder = tools.registry_clients().join("go");
     let source = fs::read_to_string(source("client.go"))?;
     provision::piece(&folder, &format!("{GO_CLIENT}\n{source}"), || {
@@ -71,6 +72,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             &["parts", kafka, url, address("connect")?, address("sql")?],
         )
     });
+
     match tools.registry_clients().join("go/client") {
         go if go.exists() => session.check("franz-go: the client", || {
             process::capture(process::command(go).arg(url), b"", CLIENT_TIMEOUT)?
@@ -82,6 +84,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             "there is no `go`, and no micromamba to install it",
         ),
     }
+
     for kind in [Kind::Mainstem, Kind::Kafka] {
         let name = format!(
             "the leader of three is killed while 20 clients register, on {}",
@@ -90,6 +93,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         if !session.selected(&name) {
             continue;
         }
+
         let broker = session.broker_of(kind, kind.name(), BROKER)?;
         let settings = [
             "kafkagroup.session.timeout.ms=3000",
@@ -159,6 +163,7 @@ pub(crate) fn start_server(
             .iter()
             .map(|setting| format!("--override={setting}")),
     );
+
     let mut server = Process::start("mainstem registry server", &mut command, log)?;
     server.until("it is ready", START_TIMEOUT, |said| {
         said.contains("is ready at")

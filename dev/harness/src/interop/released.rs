@@ -22,6 +22,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         }
         return Ok(());
     }
+
     let packages = session.tools.python_packages();
     for (name, part) in names.iter().zip(PARTS) {
         let mut check = python(&packages, &released.join("check.py"));
@@ -30,6 +31,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             process::capture(&mut check, b"", TIMEOUT)?.ok().map(drop)
         });
     }
+
     let folder = session.folder("b56b69f");
     session.check(OLDEST, || {
         if folder.exists() {
@@ -42,6 +44,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
                 .arg(released.join("b56b69f/data.tar.gz"))
                 .current_dir(&folder),
         )?;
+
         let mut check = python(&packages, &released.join("b56b69f/sample.py"));
         check
             .arg("check")

@@ -42,6 +42,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+
     fs::create_dir_all(&folder)?;
     let (_dev, addresses) = registry::start_dev(&session.logs()?.join("dev.log"))?;
     for (name, check) in CHECKS {

@@ -23,6 +23,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session.skip("the sink for OpenSearch", "micromamba is not installed");
         return Ok(());
     };
+
     let search = OpenSearch::start(&home, &session.folder("opensearch"), &session.logs()?)?;
     let broker = session.broker(&[("group.min.session.timeout.ms", "1000")])?;
     let rig = Rig {
@@ -65,12 +66,14 @@ impl OpenSearch {
         let _ = fs::remove_dir_all(folder);
         fs::create_dir_all(folder)?;
         let [http, transport] = broker::free_ports()?;
+
         // It refuses to run as root.
         let mut command = process::command("unshare");
         command
             .args(["--user", "--map-user=65534", "--map-group=65534"])
             .arg(home.join("libexec/opensearch/bin/opensearch"));
         command.env("OPENSEARCH_JAVA_HOME", home.join("lib/jvm"));
+
         // Otherwise JNA creates the home of that user, `/nonexistent`.
         command.env("XDG_CACHE_HOME", folder);
         command.env(
@@ -86,6 +89,7 @@ impl OpenSearch {
             format!("-Epath.repo={}", folder.join("snapshots").display()),
             format!("-Epath.data={}", folder.display()),
         ]);
+
         let mut process = Process::start("OpenSearch", &mut command, &logs.join("opensearch.log"))?;
         let url = format!("http://127.0.0.1:{http}");
         let is_ready = || {
@@ -152,6 +156,7 @@ fn ask(url: &str, method: &str, path: &str, body: &Value) -> Result<Value> {
         method,
     ])
     .arg(format!("{url}{path}"));
+
     if !body.is_null() {
         curl.args(["--json", &body.to_string()]);
     }
@@ -184,6 +189,7 @@ impl Rig<'_> {
                 self.search.url
             ),
         )?;
+
         let mut command = process::command(broker::binary());
         command.args(["connect", "run"]).arg(file);
         for setting in [
@@ -195,6 +201,7 @@ impl Rig<'_> {
         ] {
             command.args(["--override", setting]);
         }
+
         let mut worker =
             Process::start(name, &mut command, &self.folder.join(format!("{name}.log")))?;
         worker.until("worker", TIMEOUT, |said| said.contains("is ready"))?;
@@ -209,6 +216,7 @@ impl Rig<'_> {
             {"field": "price", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}},
             {"field": "sizes", "type": "map", "keys": {"type": "int32"}, "values": {"type": "boolean"}},
         ]});
+
         let id = 9_007_199_254_740_993_i64;
         let row = json!({"schema": schema, "payload": {"id": id, "name": "a\n\"ü", "day": 20_000, "price": "BNI=", "sizes": [[1, true]]}});
         let clash = json!({"schema": null, "payload": {"id": "no number"}});
@@ -216,12 +224,14 @@ impl Rig<'_> {
             "Items",
             &format!("a/\"b|{row}\nclash|{clash}\nlast|{row}\n"),
         )?;
+
         let more = "value.converter.schemas.enable=true\nerrors.tolerance=all\nerrors.deadletterqueue.topic.name=refused\n\
                     errors.deadletterqueue.topic.replication.factor=1\nerrors.deadletterqueue.context.headers.enable=true";
         let _worker = self.worker("Items", "maps", more)?;
         let document = json!({"id": id, "name": "a\n\"ü", "day": 1_728_000_000_000_i64, "price": 12.34, "sizes": [{"key": 1, "value": true}]});
         self.search
             .expect("items", &json!({"a/\"b": document, "last": document}))?;
+
         let query = json!({"query": {"bool": {"filter": [{"term": {"day": "2024-10-04"}}, {"term": {"id": id}}]}}});
         let count = self.search.ask("POST", "/items/_count", &query)?;
         ensure!(count["count"] == 2, "a search by date finds {count}");
@@ -242,6 +252,7 @@ impl Rig<'_> {
             &json!({"settings": {"index.blocks.write": true}}),
         )?;
         self.write("blocked", "a|{\"n\":1}\n")?;
+
         let mut worker = self.worker(
             "blocked",
             "waits",
@@ -265,6 +276,7 @@ impl Rig<'_> {
             workers.push((index, self.worker(index, index, "")?));
             self.search.expect(index, &json!({"a": {"n": 1}}))?;
         }
+
         for (method, path, body) in [
             ("DELETE", "/deleted", Value::Null),
             (
@@ -286,6 +298,7 @@ impl Rig<'_> {
         ] {
             self.search.ask(method, path, &body)?;
         }
+
         for (index, mut worker) in workers {
             let warning = format!("the index {index} was deleted or restored");
             worker.until("warning in the log", TIMEOUT, |said| {
@@ -328,8 +341,10 @@ impl Rig<'_> {
                 "behavior.on.null.values=delete\nbatch.size=20",
             )
         };
+
         let mut expected = serde_json::Map::new();
         let mut written = 0_u64;
+
         // Each round changes or deletes every key, so an old record that came last would show.
         let mut round = || {
             let mut lines = String::new();
@@ -345,11 +360,13 @@ impl Rig<'_> {
                     None => expected.remove(&key),
                 };
             }
+
             written += 300;
             self.write("stock", &lines)
                 .map(|()| Value::Object(expected.clone()))
         };
         round()?;
+
         let mut workers = [start("a".to_owned())?, start("b".to_owned())?];
         for kill in 0..10 {
             self.search
@@ -359,6 +376,7 @@ impl Rig<'_> {
             workers[kill % 2].kill()?;
             workers[kill % 2] = start(format!("after-{kill}"))?;
         }
+
         self.search.expect("stock", &round()?)?;
         round()?;
         workers[0].signal("STOP")?;

@@ -80,6 +80,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let secured = Secured::start(session)?;
     let java = session.java(&source("Login.java"));
     secured.check(session, "Java", java, |login| login.mechanism != "TOKEN");
+
     // This version has no re-authentication, and kcat cannot be given a token.
     let is_for_kcat = |login: &&Login| {
         !["TOKEN", "OAUTHBEARER"].contains(&login.mechanism) && login.listener != "RENEWED"
@@ -95,6 +96,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             session.check(&name, || secured.kcat(login));
         }
     }
+
     if session.kind == Kind::Mainstem {
         let mut python = process::command("python3");
         python
@@ -116,6 +118,7 @@ pub(super) fn run_others(session: &mut Session<'_>) -> Result<()> {
     secured.create_delegation_token(session)?;
     let java = session.java(&source("Login.java"));
     secured.check(session, "Java", java, |login| login.mechanism == "TOKEN");
+
     let clients = session.tools.security_clients();
     // Go does not look for a host name in the CN.
     match clients.join("login") {
@@ -129,6 +132,7 @@ pub(super) fn run_others(session: &mut Session<'_>) -> Result<()> {
             "there is no `go`, and no micromamba to install it",
         ),
     }
+
     let python = |library: &str| {
         let mut python = process::command("python3");
         python
@@ -143,10 +147,12 @@ pub(super) fn run_others(session: &mut Session<'_>) -> Result<()> {
         python("confluent-kafka"),
         |login| login.mechanism != "TOKEN",
     );
+
     // It repeats an authentication that failed until its timeout, and reports only that.
     secured.check(session, "kafka-python", python("kafka-python"), |login| {
         login.mechanism != "TOKEN" && !login.is_wrong
     });
+
     let mut node = process::command("node");
     node.arg(source("login.js"))
         .env("NODE_PATH", clients.join("node_modules"));
@@ -224,6 +230,7 @@ impl Secured {
         for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
             add_user(session.tools, &broker.address, mechanism, "alice", PASSWORD)?;
         }
+
         Ok(Self {
             _broker: broker,
             credentials,
@@ -243,6 +250,7 @@ impl Secured {
                 "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={module}"
             ),
         )?;
+
         let address = &self.listeners["CLEAR"].0;
         let arguments = [
             "--bootstrap-server",
@@ -253,6 +261,7 @@ impl Secured {
             "--max-life-time-period",
             "-1",
         ];
+
         let said = session
             .run_java(
                 "org.apache.kafka.tools.DelegationTokenCommand",
@@ -260,6 +269,7 @@ impl Secured {
                 "",
             )?
             .ok()?;
+
         let mut row = said
             .lines()
             .rfind(|line| line.contains("User:alice"))
@@ -289,6 +299,7 @@ impl Secured {
         if logins.is_empty() {
             return;
         }
+
         let arguments = logins
             .iter()
             .zip(0..)
@@ -300,6 +311,7 @@ impl Secured {
                 3 * CLIENT_TIMEOUT,
             )
         });
+
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => return session.fail(client, &error),
@@ -329,6 +341,7 @@ impl Secured {
                 if is_wrong { "wrong" } else { PASSWORD }.to_owned(),
             ),
         };
+
         let (address, protocol) = &self.listeners[login.listener];
         let pause_ms = if login.listener == "RENEWED" {
             SESSION_MS + 100
@@ -356,11 +369,13 @@ impl Secured {
                 format!("sasl.mechanism={mechanism}\nsasl.username=alice\nsasl.password={password}")
             }
         };
+
         let file = self.credentials.path("kcat.conf");
         fs::write(
             &file,
             format!("security.protocol={protocol}\nssl.ca.location={issuer}\n{own}\n"),
         )?;
+
         let (kcat, topic) = (
             Kcat { address },
             format!("kcat-{}-{}", login.listener, login.mechanism),
@@ -370,6 +385,7 @@ impl Secured {
             ensure!(said.contains("invalid credentials"), "{said}");
             return Ok(());
         }
+
         let arguments = ["-F", &file, "-t", &topic, "-X", "fetch.wait.max.ms=20"];
         let value = "x".repeat(100_000) + "\n";
         kcat.produce(&arguments, &value)?;
@@ -390,6 +406,7 @@ fn settings(credentials: &Credentials, listeners: &BTreeMap<&str, (String, &str)
             .collect::<Vec<_>>()
             .join(",")
     };
+
     let mut text = format!(
         "{}listeners={}
          listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,{}
@@ -414,6 +431,7 @@ fn settings(credentials: &Credentials, listeners: &BTreeMap<&str, (String, &str)
         credentials.path("old-broker.jks"),
         credentials.path("keys.json"),
     );
+
     for listener in ["secure", "clear", "renewed"].map(|name| format!("listener.name.{name}")) {
         text += &format!(
             "{listener}.plain.sasl.jaas.config={PACKAGE}.plain.PlainLoginModule required user_alice=\"{PASSWORD}\";

@@ -169,6 +169,7 @@ pub(super) fn same(what: &str, found: &str, expected: &str) -> Result<()> {
     let mut number = 0;
     let mut left = found.lines();
     let mut right = expected.lines();
+
     loop {
         number += 1;
         let pair = (left.next(), right.next());

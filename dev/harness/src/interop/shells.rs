@@ -63,6 +63,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.check("fish completes commands, flags, topics and groups", || {
         fish(&broker, &folder)
     });
+
     match session.tools.powershell() {
         Some(program) => session.check(
             "PowerShell completes commands, flags, topics and groups",
@@ -118,11 +119,13 @@ fn zsh(broker: &Broker, folder: &Path) -> Result<()> {
     if found.exists() {
         fs::remove_file(&found)?;
     }
+
     let mut zsh = shell("zsh", broker, folder)?;
     zsh.arg("-f")
         .args([&program, &script, &found])
         .args(LINES.iter().map(|(typed, _)| typed));
     process::capture(&mut zsh, b"", CLIENT_TIMEOUT)?.ok()?;
+
     let found = fs::read_to_string(&found)?;
     let expected: String = LINES
         .iter()
@@ -141,6 +144,7 @@ fn fish(broker: &Broker, folder: &Path) -> Result<()> {
             "--command",
             "source $argv[1]; complete --do-complete $argv[2]",
         ]);
+
         let found = process::capture(fish.arg(&script).arg(typed), b"", CLIENT_TIMEOUT)?.ok()?;
         // It lists words, each with what it means behind a tab.
         let words: String = found

@@ -159,6 +159,7 @@ impl Server {
         ] {
             command.args(["--override", &setting]);
         }
+
         let log = fixture.folder.join(format!("{service}{port}.log"));
         let mut process = Process::start("mainstem sql server", command.args(more), &log)?;
         process.until("address", CLIENT_TIMEOUT, |said| {
@@ -233,6 +234,7 @@ fn headless(tools: &Tools, statements: &str) -> Result<()> {
         .context("the guide inserts rows")?;
     let file = folder.join("queries.sql");
     fs::write(&file, definitions)?;
+
     let server = Server::start(
         &fixture,
         "headless_",
@@ -240,6 +242,7 @@ fn headless(tools: &Tools, statements: &str) -> Result<()> {
     )?;
     server.execute(&format!("INSERT INTO{rows}"))?;
     server.until(TOTAL, "20.0")?;
+
     let refused = server.run(&["-e", "DROP TABLE totals;"])?.refused()?;
     contains(
         "a statement beside the file",
@@ -253,15 +256,18 @@ fn three_servers(fixture: &Fixture<'_>) -> Result<()> {
     for _ in 0..3 {
         servers.push(Server::start(fixture, "three_", &[])?);
     }
+
     servers[0].execute(
         "CREATE STREAM parts (id INT KEY, kind INT) WITH (KAFKA_TOPIC='parts', PARTITIONS=6, VALUE_FORMAT='JSON');
          CREATE TABLE kinds AS SELECT kind, COUNT(*) AS n, SUM(id) AS ids FROM parts GROUP BY kind;",
     )?;
+
     let insert = |server: &Server, ids: std::ops::Range<u32>| {
         let rows = ids.map(|id| format!("INSERT INTO parts VALUES ({id}, {});", id % 3));
         server.execute(&rows.collect::<String>()).map(drop)
     };
     insert(&servers[1], 0..ORDERS / 2)?;
+
     let half = u64::from(ORDERS / 6).to_string();
     servers[2].until("SELECT n FROM kinds WHERE kind = 1;", &half)?;
     servers.remove(0).process.kill()?;
@@ -278,6 +284,7 @@ fn three_servers(fixture: &Fixture<'_>) -> Result<()> {
         };
         process::until(&format!("{expected} from {query}"), CLIENT_TIMEOUT, poll)?;
     }
+
     ensure!(servers.len() == 2, "two servers are left");
     same(
         "both servers",

@@ -26,6 +26,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
         "table-planner-loader",
         "table-runtime",
     ];
+
     let names = parts.map(|part| format!("flink-{part}"));
     let mut artifacts = vec![("org.apache.flink", "flink-connector-kafka", FLINK_CONNECTOR)];
     artifacts.extend(
@@ -33,6 +34,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
             .iter()
             .map(|name| ("org.apache.flink", name.as_str(), FLINK)),
     );
+
     let folder = tools.root.join("flink-sql");
     let pom = provision::pom_of(&artifacts);
     provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;

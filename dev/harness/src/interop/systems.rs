@@ -32,6 +32,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         cross::build(Target::MacOs, "dev").map(drop)
     });
     cross::provision(Target::Windows)?;
+
     let binary = match env::var_os("MAINSTEM_WINDOWS_BINARY") {
         Some(path) => path.into(),
         None => cross::build(Target::Windows, "dev")?,
@@ -41,6 +42,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         file_tests(&wine)
     });
     session.check("Wine: the README's five minutes", || five_minutes(&wine));
+
     let server = Server::configure(&wine)?;
     let running = server.start("server")?;
     session.check("Wine: Kafka's tools are batch files", || server.tools());
@@ -79,6 +81,7 @@ fn five_minutes(wine: &Wine) -> Result<()> {
             .arg(workspace::root().join("examples"))
             .arg(wine.path("kafka")),
     )?;
+
     let dev = wine.start("dev", &format!("mainstem dev --json {FREE_PORTS}"), "}\n")?;
     let started: Value = serde_json::from_str(&dev.output())?;
     let field = |name: &str| {
@@ -87,6 +90,7 @@ fn five_minutes(wine: &Wine) -> Result<()> {
             .with_context(|| format!("no {name} in {started}"))
     };
     let mut variables = String::new();
+
     for (variable, part) in [
         ("BOOTSTRAP_SERVER", "kafka"),
         ("CONNECT_URL", "connect"),
@@ -94,12 +98,14 @@ fn five_minutes(wine: &Wine) -> Result<()> {
     ] {
         variables += &format!("set MAINSTEM_{variable}={}\r\n", field(part)?);
     }
+
     let readme = fs::read_to_string(workspace::root().join("README.md"))?;
     let blocks = readme
         .split("```")
         .filter_map(|block| block.strip_prefix("text\n$ "));
     let transcript: Vec<_> = blocks.flat_map(|block| block.split("\n$ ")).collect();
     ensure!(!transcript.is_empty(), "the README has no commands");
+
     for step in transcript {
         let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
         // `cmd` has only double quotes.
@@ -112,6 +118,7 @@ fn five_minutes(wine: &Wine) -> Result<()> {
             check()
         }?;
     }
+
     spool_folder(wine, &variables)?;
     let data = field("data_dir")?;
     contains("the data folder", data, r"\AppData\Local\mainstem\dev")?;

@@ -133,6 +133,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             files.push(path);
         }
     }
+
     files.sort();
     if session.against_kafka {
         let recorded = in_parallel(&files, |file| {
@@ -153,6 +154,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             .into_iter()
             .try_for_each(|(_, recorded)| recorded)?;
     }
+
     for (file, executions) in in_parallel(&files, |file| play(session, file, Kind::Mainstem)) {
         let answers = Answers::read(file)?;
         for (
@@ -238,6 +240,7 @@ fn play(session: &Session<'_>, file: &Path, whose: Kind) -> Result<Vec<Execution
     if !lines.iter().any(is_wanted) {
         return Ok(Vec::new());
     }
+
     let name = file
         .file_stem()
         .context("a file has a name")?
@@ -247,6 +250,7 @@ fn play(session: &Session<'_>, file: &Path, whose: Kind) -> Result<Vec<Execution
     if data.exists() {
         fs::remove_dir_all(&data)?;
     }
+
     fs::create_dir_all(&data)?;
     let is_kafka = text.lines().any(|line| line.starts_with("@kafka "));
     let kind = if is_kafka { Kind::Kafka } else { session.kind };
@@ -261,6 +265,7 @@ fn play(session: &Session<'_>, file: &Path, whose: Kind) -> Result<Vec<Execution
         })
         .map(|setting| setting.replace("{l}", &second))
         .collect();
+
     let settings: Vec<(&str, &str)> = settings
         .iter()
         .filter_map(|setting| setting.split_once('='))
@@ -337,6 +342,7 @@ impl<'a> Player<'a> {
                 "\"port\":PORT",
             ),
         ];
+
         let mut executions = Vec::new();
         for line in lines {
             match line {
@@ -413,6 +419,7 @@ impl<'a> Player<'a> {
         } else {
             &words
         });
+
         let input = command
             .input
             .map(|file| fs::read(self.data.join(file)).with_context(|| file.to_owned()));

@@ -38,6 +38,7 @@ pub(super) async fn follow(mut client: Client) {
         }
         client.rest(500).await;
     }
+
     client
         .shared
         .seen()
@@ -55,6 +56,7 @@ pub(super) async fn audit(mut client: Client) {
     while !reader.read_once(&mut client).await {
         client.rest(100).await;
     }
+
     for group in GROUPS {
         let offset = loop {
             if let Some(offset) = fetch_offset(&mut client, group, true).await {
@@ -68,6 +70,7 @@ pub(super) async fn audit(mut client: Client) {
             .final_offsets
             .insert(group, offset);
     }
+
     let mut seen = client.shared.seen();
     seen.transactions.readers.insert(AUDITOR, reader.records);
     seen.is_audited = true;
@@ -95,6 +98,7 @@ async fn fetch_offset(
         ..Default::default()
     };
     let key = Key::Group(group_name(group));
+
     // Later versions name topics by their ids.
     let reply = client.ask_coordinator(&key, (&request, 9), |response| match &response.groups[0] {
         group if group.error_code != 0 => group.error_code,
@@ -120,6 +124,7 @@ impl Reader {
                 is_at_end = false;
                 continue;
             };
+
             let stable = data.last_stable_offset;
             let high_watermark = data.high_watermark;
             if let Err(error) = take(data, position, &mut self.records) {
@@ -127,12 +132,14 @@ impl Reader {
                     "partition {partition} has a damaged batch: {error}"
                 ));
             }
+
             let mut seen = client.shared.seen();
             if stable < high_watermark {
                 seen.unstable.insert(partition, stable);
             } else {
                 seen.unstable.remove(&partition);
             }
+
             // A new leader may not know yet how far its log is committed.
             is_at_end &=
                 position.offset >= high_watermark.max(seen.transactional_ends[partition as usize]);

@@ -83,6 +83,7 @@ impl Client {
             }
             self.rest(300).await;
         }
+
         Reply {
             success: None,
             is_in_doubt,
@@ -110,6 +111,7 @@ impl Client {
             .coordinators
             .into_iter()
             .next()?;
+
         let node = (found.error_code == 0).then_some(found.node_id)?;
         self.coordinators.insert(key.clone(), node);
         Some(node)

@@ -29,6 +29,7 @@ async fn write(mut client: Client, partition: i32, silent: i32) {
         {
             continue;
         }
+
         let records = [Record {
             producer: client.shared.new_producer(),
             number: 0,
@@ -37,6 +38,7 @@ async fn write(mut client: Client, partition: i32, silent: i32) {
         let response = client
             .produce((TOPIC, partition), &batch, None, i16::MAX)
             .await;
+
         if let Some(response) = response.filter(|response| response.error_code == 0) {
             return client.shared.sent(
                 partition,

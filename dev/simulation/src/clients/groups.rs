@@ -41,6 +41,7 @@ pub(super) async fn commit(mut client: Client, group: Group) {
         let Some(coordinator) = coordinator(&mut client, group).await else {
             continue;
         };
+
         if client.random.one_in(3) || offset == group.last_offset {
             if let Some(found) = fetch(&mut client, group, coordinator, place.topic_id).await {
                 let offset = (found >= 0).then_some(found);
@@ -144,6 +145,7 @@ async fn fetch(client: &mut Client, group: Group, coordinator: i32, topic_id: Uu
         .groups
         .into_iter()
         .next()?;
+
     let partition = group.topics.first()?.partitions.first()?;
     (group.error_code == 0 && partition.error_code == 0).then_some(partition.committed_offset)
 }

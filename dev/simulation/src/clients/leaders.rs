@@ -31,6 +31,7 @@ pub(super) async fn prefer_victim(mut client: Client) {
                     replicas: Some(replicas.into()),
                 })
                 .collect();
+
             if !partitions.is_empty() {
                 topics.push(ReassignableTopic {
                     name: topic.name.clone().unwrap_or_default(),
@@ -38,6 +39,7 @@ pub(super) async fn prefer_victim(mut client: Client) {
                 });
             }
         }
+
         // What fails is tried again in the next round.
         if !topics.is_empty() {
             let _ = client
@@ -47,6 +49,7 @@ pub(super) async fn prefer_victim(mut client: Client) {
                 })
                 .await;
         }
+
         let _ = client
             .ask_any(&ElectLeadersRequest {
                 topic_partitions: None,

@@ -35,6 +35,7 @@ impl Client {
         };
         let answer = self.ask_any(&request).await.ok()?;
         note_leaders(&self.shared, &answer);
+
         let topic = answer
             .topics
             .first()

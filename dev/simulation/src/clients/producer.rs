@@ -50,6 +50,7 @@ pub(super) async fn produce(mut client: Client) {
                 continue;
             }
         };
+
         let producer = client.shared.new_producer();
         Producer {
             client: &mut client,
@@ -87,11 +88,13 @@ impl Producer<'_> {
                 })
                 .collect();
             self.sent += count;
+
             let outcome = self.send(partition, &records).await;
             self.client.shared.sent(partition, &records, outcome);
             if !matches!(outcome, Outcome::Acknowledged { .. }) {
                 return;
             }
+
             *self.sequences.entry(partition).or_default() += count as i32;
             self.client.rest(200).await;
         }
@@ -105,6 +108,7 @@ impl Producer<'_> {
             records,
         );
         let deadline = Instant::now() + 15_000 * MS;
+
         // The cluster has refused every attempt before writing anything.
         let mut is_refused = true;
         let mut is_out_of_order = false;
@@ -147,6 +151,7 @@ impl Producer<'_> {
             }
             self.client.rest(200).await;
         }
+
         if is_out_of_order {
             let text = format!(
                 "the batches before {:?} in partition {partition} are forgotten",
@@ -154,6 +159,7 @@ impl Producer<'_> {
             );
             self.client.shared.violation(text);
         }
+
         if is_refused {
             Outcome::Refused
         } else {

@@ -45,6 +45,7 @@ pub(super) async fn read_again(mut client: Client) {
         let Some(data) = fetch(&mut client, partition, position, READ_UNCOMMITTED).await else {
             continue;
         };
+
         let mut is_right = ![ErrorCode::OFFSET_OUT_OF_RANGE, ErrorCode::CORRUPT_MESSAGE]
             .contains(&ErrorCode(data.error_code));
         let from = position.offset;
@@ -56,12 +57,14 @@ pub(super) async fn read_again(mut client: Client) {
                     == batch.crc;
             position.offset = batch.next_offset().0;
         }
+
         if !is_right {
             client.shared.violation(format!(
                 "partition {partition} lacks records from offset {from} on; the error code is {}",
                 data.error_code
             ));
         }
+
         if position.offset == data.high_watermark {
             position.offset = 0;
         }
@@ -91,6 +94,7 @@ pub(super) async fn fetch(
         partition_max_bytes: 1 << 20,
         ..FetchPartition::default()
     };
+
     let topic = FetchTopic {
         topic_id: place.topic_id,
         partitions: vec![wanted],
@@ -127,6 +131,7 @@ fn take(client: &Client, partition: i32, position: &mut Position, data: Partitio
                 return;
             }
         };
+
         for record in records.iter().flatten() {
             // A batch is sent whole, with what lies before the position.
             if record.offset.0 < position.offset {

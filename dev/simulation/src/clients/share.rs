@@ -31,6 +31,7 @@ pub(super) async fn consume(mut client: Client) {
     {
         client.rest(300).await;
     }
+
     // Every broker must know the setting before it starts a partition.
     tokio::time::sleep(500 * MS).await;
     let mut deadline = None;
@@ -87,6 +88,7 @@ async fn poll(client: &mut Client, partition_index: i32) -> Option<()> {
         }],
         ..Default::default()
     };
+
     let data = client
         .ask(place.leader, &request(OPEN, Vec::new()))
         .await
@@ -95,6 +97,7 @@ async fn poll(client: &mut Client, partition_index: i32) -> Option<()> {
         .pop()?
         .partitions
         .pop()?;
+
     let records = acquired(&data)
         .map_err(|error| {
             client
@@ -103,6 +106,7 @@ async fn poll(client: &mut Client, partition_index: i32) -> Option<()> {
         })
         .ok()?;
     client.shared.seen().deliveries.deliver(&records);
+
     let accepted = data
         .acquired_records
         .iter()
@@ -111,6 +115,7 @@ async fn poll(client: &mut Client, partition_index: i32) -> Option<()> {
             last_offset: range.last_offset,
             acknowledge_types: vec![ACCEPT],
         });
+
     let closing = request(CLOSE, accepted.collect());
     let data = client
         .ask(place.leader, &closing)

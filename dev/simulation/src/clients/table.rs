@@ -14,6 +14,7 @@ pub(super) async fn write(mut client: Client) {
     while !topics::create(&mut client, TABLE, 1, &settings).await {
         client.rest(300).await;
     }
+
     while !client.shared.is_over() {
         let key = client.random.below(KEYS) as u8;
         let value = (!client.random.one_in(4)).then(|| client.random.number());
@@ -27,6 +28,7 @@ pub(super) async fn write(mut client: Client) {
                 headers: &[],
             })
             .expect("the record is small");
+
         let response = client
             .produce((TABLE, 0), &builder.build(), None, i16::MAX)
             .await;

@@ -34,6 +34,7 @@ pub(super) async fn create_main(client: &mut Client) {
         ("leader.replication.throttled.replicas", throttled()),
         ("follower.replication.throttled.replicas", throttled()),
     ];
+
     while !create(client, TOPIC, PARTITIONS, &settings).await {
         client.rest(300).await;
     }
@@ -42,6 +43,7 @@ pub(super) async fn create_main(client: &mut Client) {
             .iter()
             .any(|topic| topic.name.as_deref() == Some(TOPIC))
     };
+
     loop {
         client.rest(200).await;
         let seen = client.shared.seen();
@@ -106,6 +108,7 @@ pub(super) async fn create(
         configs: settings.iter().chain(tiered).map(setting).collect(),
         ..Default::default()
     };
+
     let request = CreateTopicsRequest {
         topics: vec![topic],
         timeout_ms: 2000,

@@ -58,6 +58,7 @@ pub(super) async fn transact(mut client: Client, group: u32) {
         next_offset: 0,
     };
     let mut zombie: Option<(Instance, Transaction)> = None;
+
     while !client.shared.is_over() {
         let Some(mut instance) = Instance::start(&mut client, &job).await else {
             continue;
@@ -65,6 +66,7 @@ pub(super) async fn transact(mut client: Client, group: u32) {
         if let Some((zombie, transaction)) = zombie.take() {
             zombie.go_on_after_fencing(&mut client, transaction).await;
         }
+
         let Some(open) = instance.run(&mut client, &mut job).await else {
             continue;
         };
@@ -76,6 +78,7 @@ pub(super) async fn transact(mut client: Client, group: u32) {
             zombie = Some((instance, open));
         }
     }
+
     if let Some((_, transaction)) = zombie {
         note(&client, transaction);
     }
@@ -202,6 +205,7 @@ impl Instance {
         if self.versions == FIRST && self.add_partition(client, partition).await.is_none() {
             return false;
         }
+
         let count = 1 + client.random.below(2);
         let next = |_| {
             self.last.number += 1;
@@ -209,11 +213,13 @@ impl Instance {
         };
         let records: Vec<Record> = (0..count).map(next).collect();
         transaction.records.extend(&records);
+
         let outcome = self.produce(client, partition, &records).await;
         client.shared.sent(partition, &records, outcome);
         let Outcome::Acknowledged { offset } = outcome else {
             return false;
         };
+
         *self.sequences.entry(partition).or_default() += count as i32;
         let end = &mut client.shared.seen().transactional_ends[partition as usize];
         *end = offset.map_or(0, |offset| offset + count as i64).max(*end);
@@ -234,6 +240,7 @@ impl Instance {
         );
         let deadline = Instant::now() + 5000 * MS;
         let mut outcome = Outcome::Refused;
+
         while Instant::now() < deadline {
             let id = Some(&self.transactional_id);
             let response = client
@@ -309,6 +316,7 @@ impl Instance {
             })
             .await?;
         }
+
         let partitions = vec![TxnOffsetCommitRequestPartition {
             committed_offset: offset,
             ..Default::default()
@@ -325,6 +333,7 @@ impl Instance {
             }],
             ..Default::default()
         };
+
         let key = Key::Group(group_name(group));
         let version = self.versions.offset_commit;
         let committed = self.ask(client, key, (&request, version), |response| {
@@ -347,6 +356,7 @@ impl Instance {
         } else {
             client.shared.seen().aborts += 1;
         }
+
         let reply = client
             .ask_coordinator(&key, (&request, self.versions.end), |response| {
                 response.error_code
@@ -354,6 +364,7 @@ impl Instance {
             .await;
         client.shared.seen().committing = None;
         self.is_in_doubt |= reply.is_in_doubt;
+
         let Some(response) = reply.success else {
             return (
                 false,
@@ -364,10 +375,12 @@ impl Instance {
                 },
             );
         };
+
         if self.versions == SECOND {
             (self.id, self.epoch) = (response.producer_id, response.producer_epoch);
             self.sequences.clear();
         }
+
         (
             true,
             if commits {

@@ -30,12 +30,14 @@ impl Faults {
                 BROKERS.to_vec(),
                 self.random.one_in(2),
             );
+
             let time_ms = self.restore(world, &options, &timeline)?;
             let (_, moment) = moments
                 .iter()
                 .rfind(|(at_ms, _)| *at_ms < time_ms)
                 .ok_or("an old point was restored")?;
             shared.seen().restore(*moment);
+
             // Later writes would hide that.
             let wrong = compaction::wrong_keys(
                 &shared.seen().writes,
@@ -46,6 +48,7 @@ impl Faults {
                     "the restore lacks the last value of the keys {wrong:?}"
                 ));
             }
+
             if !options.adopts {
                 timeline = options.name;
             }
@@ -71,6 +74,7 @@ impl Faults {
                     .iter_mut()
                     .for_each(|machine| machine.wall_clock = WallClockError::NONE);
             }
+
             if next <= world.now {
                 next = world.now + self.length(MS * 5000);
                 let state = self
@@ -100,10 +104,12 @@ impl Faults {
             .machines
             .iter_mut()
             .for_each(|machine| machine.stay_down(&world.network));
+
         // The last responses arrive.
         world.run_for(MS * 1500);
         world.bucket.is_down.store(false, Relaxed);
         world.bucket.loses_responses.store(false, Relaxed);
+
         let mut time_ms = 0;
         for machine in &mut world.machines {
             let point = machine.restore(options, timeline, world.now + self.length(MS * 1000));
@@ -111,6 +117,7 @@ impl Faults {
                 .map_err(|error| format!("machine {} cannot be restored: {error}", machine.id))?
                 .time_ms;
         }
+
         self.note(
             world,
             format!(
@@ -139,6 +146,7 @@ fn wait_for_points(
             .max()
             .unwrap_or(0)
     };
+
     let wanted = newest(world) + 2;
     let end = world.now + TIMEOUT;
     while newest(world) < wanted {

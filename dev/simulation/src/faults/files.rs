@@ -104,6 +104,7 @@ impl Accident<'_> {
             true => usual,
             false => self.random.pick(&[&USUAL[..], &OTHERS[..]].concat()),
         };
+
         match (harm, last_commit) {
             (Harm::Indexes, _) => {
                 remove(&|path| path.to_string_lossy().ends_with("index"));

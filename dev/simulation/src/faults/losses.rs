@@ -15,11 +15,13 @@ impl Faults {
             let older = world.machines[PLACE].disk.files().into_iter().collect();
             world.run_for(MS * 1000 + self.length(MS * 2000));
             world.run_until(TIMEOUT, &|_| is_whole(&shared.seen()));
+
             let is_orderly = !self.random.one_in(3);
             if is_orderly {
                 world.machines[PLACE].ask_to_stop();
                 world.run_until(TIMEOUT, &|world| world.machines[PLACE].is_down());
             }
+
             let back_at = world.now + self.length(MS * 1000);
             world.machines[PLACE].kill(&world.network, back_at);
             self.note(
@@ -29,6 +31,7 @@ impl Faults {
                     if is_orderly { "stopped" } else { "killed" }
                 ),
             );
+
             let has_other_controllers = world.layout.controllers != [VICTIM];
             let disk = &world.machines[PLACE].disk;
             let harms = Accident {
@@ -51,6 +54,7 @@ impl Faults {
         world.run_until(TIMEOUT, &|_| is_whole(&shared.seen()));
         let aborts = shared.seen().aborts;
         world.run_until(TIMEOUT, &|_| shared.seen().aborts > aborts);
+
         let behind = MS * 1000 + self.length(MS * 1500);
         world.machines[PLACE].kill(&world.network, world.now + behind + MS * 500);
         self.note(world, format!("node {VICTIM} is killed in an abort"));
@@ -61,6 +65,7 @@ impl Faults {
         {
             machine.kill(&world.network, world.now + MS * 3000);
         }
+
         self.note(world, "the other brokers are killed".to_owned());
         // The last responses arrive.
         world.run_for(MS * 500);

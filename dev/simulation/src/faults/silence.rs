@@ -29,12 +29,14 @@ impl Faults {
                 .filter(|(_, _, epoch)| *epoch > 0)
                 .count()
         };
+
         let before = elections();
         self.stall_each(world);
         self.recover(world, shared)?;
         if elections() > before {
             return Err("a stall has moved a leader".to_owned());
         }
+
         for place in 0..world.machines.len() {
             // A separate controller takes a broker with it, as if they shared a rack.
             let broker = place % BROKERS.len();
@@ -42,6 +44,7 @@ impl Faults {
             if broker != place {
                 self.silence(world, broker);
             }
+
             let id = world.machines[broker].id;
             let start = world.now;
             let writes =
@@ -49,6 +52,7 @@ impl Faults {
                     .clients
                     .spawn(write_without(id, world.client.clone(), shared.clone()));
             world.run_until(RECOVERY, &|_| writes.is_finished());
+
             let pause = world.now - start;
             self.note(
                 world,
@@ -73,6 +77,7 @@ impl Faults {
             world.machines[place].resume(world.now);
             world.run_for(MS * 300);
         }
+
         world.machines.iter_mut().for_each(Machine::pause);
         world.run_for(MS * 2500);
         for place in (0..world.machines.len()).rev() {
@@ -91,6 +96,7 @@ impl Faults {
             self.repairs.push((world.now, Repair::Resume(place)));
             return self.note(world, format!("node {id} is stopped"));
         }
+
         for other in world.machines.iter().filter(|other| other.id != id) {
             world
                 .network
@@ -99,6 +105,7 @@ impl Faults {
                 .network
                 .cut(&other.member, &world.machines[place].member);
         }
+
         self.repairs.push((world.now, Repair::Network));
         self.note(world, format!("node {id} reaches clients only"));
     }

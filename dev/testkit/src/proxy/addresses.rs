@@ -25,6 +25,7 @@ pub(super) fn replaced(
             *host = Text::from_static("127.0.0.1");
         }
     };
+
     /// Answers that name the leaders of partitions that have moved.
     macro_rules! endpoints {
         ($request:ty) => {
@@ -37,6 +38,7 @@ pub(super) fn replaced(
             })
         };
     }
+
     match key {
         ApiKey::Metadata => edited::<MetadataRequest>(frame, version, |response| {
             response

@@ -83,6 +83,7 @@ impl FaultPlan {
         if !is(self.delays) {
             return Fate::Pass;
         }
+
         let delay = self
             .longest_delay
             .mul_f64(((chance >> 32) % 1000) as f64 / 1000.0);
@@ -114,6 +115,7 @@ mod tests {
         };
         let fates: Vec<Fate> = (0..100_000).map(|number| plan.fate(number)).collect();
         let count = |is: fn(&Fate) -> bool| fates.iter().filter(|fate| is(fate)).count();
+
         for (found, expected) in [
             (count(|fate| *fate == Fate::LoseRequest), 1000),
             (count(|fate| *fate == Fate::LoseAnswer), 1000),
@@ -128,6 +130,7 @@ mod tests {
                 "{found} for {expected}"
             );
         }
+
         assert!((0..100).all(|number| plan.fate(number) == fates[number as usize]));
         assert!(
             (0..100)

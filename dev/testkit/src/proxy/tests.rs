@@ -23,6 +23,7 @@ fn brokers_are_named_by_the_proxys_address() {
         .map(|broker| format!("{}:{}", broker.host.as_str(), broker.port));
     assert_eq!(named.collect::<Vec<_>>(), [proxy.address().to_string()]);
     wire.find_coordinator("g");
+
     let find = FindCoordinatorRequest {
         coordinator_keys: vec![crate::text("g")],
         ..Default::default()
@@ -56,6 +57,7 @@ fn a_request_meets_its_fate() {
                 Fate::Pass
             }
         });
+
         let mut wire = Wire::to(proxy.address());
         let began = Instant::now();
         let answer = wire.try_ask(12, &crate::produce_request("t", 0, crate::batch(&["a"])));

@@ -112,6 +112,7 @@ pub(super) fn dependency_problems(declared: &BTreeMap<String, String>, page: &st
             Some(_) => {}
         }
     }
+
     let missing = declared.keys().filter(|name| !listed.contains(*name));
     problems.extend(missing.map(|name| format!("{DEPENDENCIES}: no line for `{name}`")));
     problems

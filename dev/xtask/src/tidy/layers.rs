@@ -121,6 +121,7 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
             ));
             continue;
         };
+
         let used = member
             .dependencies
             .iter()
@@ -132,6 +133,7 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
                 .find(|m| m.package == dependency.package)
         });
         problems.extend(used.filter_map(|used| wrong_arrow(place, used)));
+
         let has_reqwest = member
             .dependencies
             .iter()
@@ -142,6 +144,7 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
                 member.name
             ));
         }
+
         if place.kind == Kind::PureCore {
             problems.extend(
                 RUNTIMES

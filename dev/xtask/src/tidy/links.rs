@@ -10,6 +10,7 @@ pub(super) fn problems(paths: &[String], texts: &[(String, String)]) -> Vec<Stri
         .map(|(path, text)| (path.as_str(), anchors(text)))
         .collect();
     let mut problems = Vec::new();
+
     for (page, text) in pages {
         for (number, line) in prose(text) {
             for link in links(line).into_iter().filter(|link| !link.contains(':')) {
@@ -19,12 +20,14 @@ pub(super) fn problems(paths: &[String], texts: &[(String, String)]) -> Vec<Stri
                 } else {
                     resolve(page, file)
                 };
+
                 let Some(target) = target.filter(|target| exists(paths, target)) else {
                     problems.push(format!(
                         "{page}:{number}: the link `{link}` leads to no file"
                     ));
                     continue;
                 };
+
                 if !anchor.is_empty()
                     && anchors
                         .get(target.as_str())

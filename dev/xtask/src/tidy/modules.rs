@@ -89,6 +89,7 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
             ));
             continue;
         };
+
         for Use { path, .. } in uses {
             let path = reexports
                 .get(path[0])
@@ -98,6 +99,7 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
             let to = unit(path, &modules);
             let hides_modules =
                 path[0] == "*" || path[0] == module[0] && matches!(path[1..], [] | ["*"]);
+
             if hides_modules {
                 problems.insert(format!(
                     "{file}: imports all of `crate::{}`; name the modules",
@@ -197,6 +199,7 @@ impl<'a> Source<'a> {
             .filter(|pair| pair[0] == "mod")
             .map(|pair| pair[1])
             .collect();
+
         // The module at each open brace.
         let mut scopes = vec![module];
         let mut rest = &tokens[..];
@@ -258,6 +261,7 @@ impl<'a> Source<'a> {
                 [segment, ..] => path.push(segment),
                 [] => return rest,
             }
+
             match &rest[1..] {
                 ["::", after @ ..] => rest = after,
                 after => {
@@ -300,6 +304,7 @@ fn tokens(mut text: &str) -> Vec<&str> {
             text = &text[length..];
             continue;
         }
+
         let word = text
             .find(|c: char| !c.is_alphanumeric() && c != '_')
             .unwrap_or(text.len());
@@ -328,6 +333,7 @@ fn comment_or_literal(text: &str) -> Option<usize> {
         let hashes = &raw[..raw.len() - body.len() - 1];
         return Some(through(text.len() - body.len(), &format!("\"{hashes}")));
     }
+
     let mut characters = text.char_indices();
     match (characters.next()?.1, characters.clone().next()?.1) {
         ('/', '/') => Some(through(2, "\n")),

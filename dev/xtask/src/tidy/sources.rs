@@ -50,6 +50,7 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
             "{path}: `{vague}` says nothing; name it after what it holds"
         ));
     }
+
     if path.ends_with("/mod.rs") {
         problems.push(format!("{path}: a module is `NAME.rs` beside its folder"));
     }
@@ -59,6 +60,7 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
             index + 1
         ));
     }
+
     if path.starts_with(RULES) {
         return problems;
     }
@@ -72,6 +74,7 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
         });
         problems.extend(found.map(|problem| format!("{path}:{}: {problem}", index + 1)));
     }
+
     if is_pure_source(path) || pure.holds(path) {
         problems.extend(forbidden_words(
             path,
@@ -80,6 +83,7 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
             "a pure core does not say",
         ));
     }
+
     // An example stands for a program of a user, who has no `web`.
     let is_product = !is_test_source(path) && !path.contains("/examples/");
     let is_http = path.starts_with("crates/support/web/")

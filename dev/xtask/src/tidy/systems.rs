@@ -49,6 +49,7 @@ pub(super) fn problems(path: &str, text: &str) -> Vec<String> {
     if !path.ends_with(".rs") || !is_product || is_exempt {
         return Vec::new();
     }
+
     let code = without_tests(text);
     let conditions: Vec<_> = code
         .iter()

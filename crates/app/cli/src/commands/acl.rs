@@ -276,6 +276,7 @@ impl Rights {
                 )
                 .next_step("use `*` only at the end, and repeat --topic for several topics"));
             }
+
             let valid = inspect::acls::operations(pattern.resource_type);
             for operation in &self.operations {
                 if !valid.contains(operation) {
@@ -290,6 +291,7 @@ impl Rights {
                 pairs.push((pattern.clone(), *operation));
             }
         }
+
         if pairs.is_empty() {
             return Err(Failure::new(Exit::Usage, "no resource is named")
                 .next_step("add --topic, --group, --transactional-id or --cluster"));
@@ -453,6 +455,7 @@ async fn find(
     } else {
         Vec::new()
     };
+
     for ResourcePattern {
         resource_type,
         name,
@@ -472,6 +475,7 @@ async fn find(
         };
         acls.extend(admin.describe_acls(&filter).await?);
     }
+
     acls.cold_sort_by(|a, b| (&a.principal, a).cmp(&(&b.principal, b)));
     acls.dedup();
     Ok(acls)
@@ -492,6 +496,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
             acl.principal == *principal || acl.principal == "User:*" || is_member(&acl.principal)
         });
     }
+
     let rows = acls.into_iter().map(|acl| AclRow {
         principal: acl.principal,
         permission: plain(acl.permission.word()),
@@ -514,6 +519,7 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
         resources,
         cluster,
     } = arguments;
+
     let admin = cluster.connect_to_change().await?;
     let permission = if deny {
         AclPermission::Deny
@@ -526,12 +532,14 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
             && (operations.is_empty() || operations.contains(&acl.operation))
             && host.as_ref().is_none_or(|host| *host == acl.host)
     });
+
     if acls.is_empty() {
         return Err(
             Failure::new(Exit::NotFound, format!("{principal} has no such ACL"))
                 .next_step("`mainstem acl list` shows the existing ones"),
         );
     }
+
     let question = format!(
         "delete {} of {principal}?",
         counted(acls.len() as u64, "ACL")
@@ -567,6 +575,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
         rights,
         cluster,
     } = arguments;
+
     let member_of: Vec<_> = member_of
         .iter()
         .filter_map(|group| group.strip_prefix(security::acl::GROUP_PREFIX))
@@ -577,6 +586,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
             || pattern.name == "*"
             || *operation == AclOperation::All
     };
+
     if pairs.iter().any(is_several) {
         return Err(Failure::new(
             Exit::Usage,
@@ -584,6 +594,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
         )
         .next_step("name them"));
     }
+
     let admin = Admin::new(&cluster.connect().await?);
     let rules = Rules::fetch(&admin).await?;
     if !member_of.is_empty() && groups::lacks_login_groups(&admin).await {
@@ -592,6 +603,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
             inspect::acls::NO_LOGIN_GROUPS
         );
     }
+
     let decide = |(pattern, operation): &(ResourcePattern, AclOperation)| {
         let ResourcePattern {
             resource_type,
@@ -606,6 +618,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
             resource_type: *resource_type,
             name,
         };
+
         let found = rules.explain_in_groups(action, &member_of)?;
         Some(DecisionRow {
             operation: plain(operation.word()),
@@ -615,6 +628,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
             caveats: found.caveats,
         })
     };
+
     let rows: Vec<_> = pairs
         .iter()
         .map(decide)
@@ -636,6 +650,7 @@ async fn check(arguments: Check) -> Result<(), Failure> {
     } else {
         output::list(output.format, &rows)?;
     }
+
     if rows.iter().all(|row| row.allowed) {
         Ok(())
     } else {

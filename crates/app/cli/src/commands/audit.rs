@@ -86,11 +86,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, "--until is before --since")
             .next_step("give an earlier --since; its default is 24h"));
     }
+
     let cluster = arguments.cluster.connect().await?;
     let mut search = Search::latest(arguments.limit);
     (search.since_ms, search.until_ms) = (Some(arguments.since), arguments.until);
     (search.user, search.address) = (arguments.principal, arguments.address);
     (search.event, search.text) = (arguments.event, arguments.text);
+
     let report = search.run(&cluster).await.map_err(|error| match error {
         Error::Client(error) => error.into(),
         other => Failure::new(Exit::NotFound, other.to_string()),
@@ -103,6 +105,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             report.matches
         );
     }
+
     for gap in &report.gaps {
         note!("gap: {}", gap.message);
     }

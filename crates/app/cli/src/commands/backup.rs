@@ -150,6 +150,7 @@ impl PointArguments {
                     "choose one with --timeline; `mainstem backup list` shows their points",
                 )
             })?;
+
         let point = match self.point {
             Some(number) if repository.numbers().await?.contains(&number) => {
                 repository.point(number).await?
@@ -215,6 +216,7 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
             describe(&point)
         ));
     }
+
     for damage in &found {
         output::say(&damage.to_string())?;
         if let Some(object) = damage.object
@@ -225,6 +227,7 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
             );
         }
     }
+
     let what = format!(
         "{} has {}",
         describe(&point),

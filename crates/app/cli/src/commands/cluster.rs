@@ -233,6 +233,7 @@ async fn info(arguments: Arguments) -> Result<(), Failure> {
             marks.get(&broker.id).map_or("serving", |mark| mark.name())
         },
     });
+
     // Brokers name any broker as the controller, because each of them passes requests on. A client that may not describe the quorum, or
     // whose cluster has none, gets that.
     let quorum = admin.describe_quorum().await;
@@ -255,6 +256,7 @@ async fn features(arguments: Arguments) -> Result<(), Failure> {
         .collect();
     names.cold_sort();
     names.dedup();
+
     let feature = |name: &String| {
         let supported = found.supported.get(name);
         Feature {
@@ -291,6 +293,7 @@ fn described(quorum: &Quorum) -> QuorumDocument {
         last_fetch_ms: replica.last_fetch_ms,
         last_caught_up_ms: replica.last_caught_up_ms,
     };
+
     let voters = quorum.voters.iter().map(|voter| replica(voter, "voter"));
     let observers = quorum
         .observers

@@ -140,6 +140,7 @@ async fn describe(arguments: Describe) -> Result<(), Failure> {
         )
         .await
         .only();
+
     let entries = entries.map_err(|error| with_missing_topic(error, &resource))?;
     let shown = entries
         .into_iter()
@@ -162,6 +163,7 @@ async fn set(arguments: Set) -> Result<(), Failure> {
     let resource = arguments.kind.named(name)?;
     let keys: Vec<&str> = settings.iter().map(|(key, _)| key.as_str()).collect();
     arguments.kind.check_keys(&keys)?;
+
     let changes: Vec<ConfigChange> = with_numbers(&settings)
         .into_iter()
         .map(|(key, value)| ConfigChange::Set(key, value))
@@ -187,6 +189,7 @@ async fn unset(arguments: Unset) -> Result<(), Failure> {
     let resource = arguments.kind.named(name)?;
     let keys: Vec<&str> = arguments.keys.iter().map(String::as_str).collect();
     arguments.kind.check_keys(&keys)?;
+
     let admin = arguments.cluster.connect_to_change().await?;
     check_known(&admin, arguments.kind, &resource, &arguments.keys).await?;
     let changes: Vec<ConfigChange> = arguments
@@ -222,6 +225,7 @@ async fn check_known(
     if unknown.is_empty() {
         return Ok(());
     }
+
     let described = admin
         .describe_configs(
             std::slice::from_ref(resource),
@@ -230,6 +234,7 @@ async fn check_known(
         .await
         .only()
         .map_err(|error| with_missing_topic(error, resource))?;
+
     match unknown
         .iter()
         .find(|key| !described.iter().any(|entry| entry.name == ***key))

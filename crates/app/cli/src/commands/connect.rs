@@ -415,6 +415,7 @@ impl TaskRow {
                 .filter_map(text)
                 .collect(),
         };
+
         let tasks = connector.tasks.iter().map(task);
         let name = connector.name.clone();
         let state = connector.state.clone();
@@ -522,6 +523,7 @@ fn offsets(
         api.send(Method::DELETE, &path, None)?;
         return output::say(&format!("reset the offsets of {name}"));
     }
+
     if let Some(file) = set {
         let json: Value = run::read_json(&file)?;
         // What `-o json` printed is the list alone.
@@ -533,6 +535,7 @@ fn offsets(
         api.send(Method::PATCH, &path, Some(&body))?;
         return output::say(&format!("set the offsets of {name}"));
     }
+
     let response = api.send(Method::GET, &path, None)?;
     let row = |entry: &Value| {
         Some(OffsetRow {
@@ -589,6 +592,7 @@ fn validate(Files { files, worker }: Files) -> Result<(), Failure> {
                 )
             })
         });
+
         let errors: Vec<_> = errors.collect();
         errors.iter().for_each(|error| note!("{error}"));
         if errors.is_empty() {
@@ -596,6 +600,7 @@ fn validate(Files { files, worker }: Files) -> Result<(), Failure> {
         }
         count += errors.len();
     }
+
     match count {
         0 => Ok(()),
         1 => Err(Failure::new(Exit::Usage, "found 1 error")),
@@ -639,10 +644,12 @@ fn preview(
     let Value::Array(records) = response["records"].take() else {
         return Ok(());
     };
+
     output::list(
         output.format,
         &records.into_iter().map(RecordRow).collect::<Vec<_>>(),
     )?;
+
     let warnings = response["warnings"]
         .as_array()
         .into_iter()
@@ -663,6 +670,7 @@ mod tests {
             trace_summary(ours),
             "Tolerance exceeded: no JSON: a comma is missing"
         );
+
         let java = "org.apache.kafka.connect.errors.ConnectException: Tolerance exceeded\n\tat org.apache.A.b(A.java:1)\n\
                     Caused by: org.apache.kafka.connect.errors.DataException: no JSON\n\t... 13 more";
         assert_eq!(

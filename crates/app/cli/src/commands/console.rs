@@ -76,6 +76,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             "warning: the console has no login, so everybody who reaches its port can use the cluster"
         );
     }
+
     roles::start_logging(None)?;
     let aborted = || {
         Failure::new(
@@ -117,6 +118,7 @@ fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
         }
         properties.insert(schema_registry::URL.to_owned(), url.clone());
     }
+
     properties.extend(
         arguments
             .sql
@@ -126,6 +128,7 @@ fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
     if arguments.read_only {
         properties.insert("mainstem.console.read.only".to_owned(), "true".to_owned());
     }
+
     for text in &arguments.connect {
         let (name, url) = text
             .split_once('=')
@@ -145,6 +148,7 @@ fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
             .next_step("write each as --connect NAME=URL"));
         }
     }
+
     add_rules(arguments, &mut properties);
     add_clusters(arguments, &mut properties)?;
     Ok(properties)
@@ -159,6 +163,7 @@ fn add_rules(arguments: &Arguments, properties: &mut Properties) {
             );
         }
     };
+
     for (index, (topics, fields)) in arguments.mask.iter().enumerate() {
         add("mask", index, &[("topics", topics), ("fields", fields)]);
     }
@@ -182,6 +187,7 @@ fn add_clusters(arguments: &Arguments, properties: &mut Properties) -> Result<()
             .entry("mainstem.console.name".to_owned())
             .or_insert_with(|| profile.clone());
     }
+
     for text in &arguments.clusters {
         let wrong = |what: String| {
             Failure::new(Exit::Usage, what).next_step("write --cluster NAME=HOST:PORT")
@@ -194,6 +200,7 @@ fn add_clusters(arguments: &Arguments, properties: &mut Properties) -> Result<()
             (None, Some(profiles)) if !text.contains(':') => (text.as_str(), profiles.get(text)?),
             (None, _) => return Err(wrong(format!("there is no profile `{text}`"))),
         };
+
         let prefix = format!("mainstem.console.cluster.{}.", name.replace('.', "-"));
         if properties.contains_key(&format!("{prefix}bootstrap.servers")) {
             return Err(wrong(format!("two clusters have the name `{name}`")));

@@ -270,6 +270,7 @@ impl Arguments {
             (None, OutputFormat::Value) => ([self.key_delimiter.is_some(), true], true),
             (None, OutputFormat::Table | OutputFormat::Json) => ([true, true], false),
         };
+
         if wanted == [false, false] {
             return Ok(None);
         }
@@ -278,6 +279,7 @@ impl Arguments {
             .then_some("records with a schema are written as JSON; --raw writes their bytes");
         let settings = Settings::new(self.registry.as_deref(), &self.cluster)?;
         let mut decoder = Decoder::new(settings, cluster.config().clone(), wanted, hint);
+
         // Programs behind a pipe, such as `jq` or `produce`, expect the envelope. JSON has both.
         decoder.unwraps =
             self.payload || matches!(self.renderer(), Renderer::Json) || io::stdout().is_terminal();
@@ -331,13 +333,16 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         },
         ..Default::default()
     };
+
     let cluster = arguments.cluster.connect_consumer(&mut config).await?;
     cluster::reach_brokers(&cluster).await?;
+
     // A group in a profile is meant for programs, not for this command.
     config.group_id = arguments.group.clone();
     if arguments.group.is_some() {
         config.on_out_of_range = reset_of(span)?;
     }
+
     let mut consumer = Consumer::new(&cluster, config);
     // Before anything is printed, so that a signal is always handled.
     let mut interrupt = Interrupt::listen()?;
@@ -348,6 +353,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         stops = assign(&cluster, &mut consumer, &arguments, span) => stops?,
     };
     let search = arguments.search(&cluster)?.map(Box::new);
+
     if progress.is_shown()
         && search.is_none()
         && arguments.stops_at_end(span)
@@ -355,6 +361,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         progress.total = arguments.total(&bounds(&cluster, &arguments, span).await?, span);
     }
+
     let is_patient = arguments.cluster.sets(&["default.api.timeout.ms"])?;
     let limit = if is_patient {
         cluster.config().api_timeout
@@ -374,18 +381,21 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }),
         progress,
     };
+
     // Escape sequences in records are shown as text, so that they cannot control the terminal. If the format itself has
     // escape sequences, the user wants the terminal to obey them.
     let is_shown =
         io::stdout().is_terminal() && !arguments.format.as_ref().is_some_and(Template::has_control);
     let mut out = ForPeople::new(output::stdout()?, is_shown);
     let ended = copy.run(&mut consumer, &mut interrupt, &mut out).await?;
+
     if arguments.group.is_some() {
         // Commits what was written, and leaves the group, so that the other members get the partitions at once.
         let closing = consumer.close(Duration::from_secs(10));
         let what = || "waiting until the group's offsets are committed".to_owned();
         progress::note_if_slow(closing, what).await?;
     }
+
     match ended {
         // Without an end, a signal is the normal way to stop.
         Termination::By(_) if arguments.is_endless(span) => Ok(()),
@@ -422,12 +432,14 @@ async fn assign(
         consumer.subscribe(arguments.topics.iter().map(String::as_str))?;
         return Ok(Stops::default());
     }
+
     let end = if arguments.stops_at_end(span) {
         End::Latest
     } else {
         End::Never
     };
     let mut stops = Stops::default();
+
     if !span.needs_bounds() {
         for topic in &arguments.topics {
             let assigned = consumer
@@ -437,6 +449,7 @@ async fn assign(
         }
         return Ok(stops);
     }
+
     let bounds = bounds(cluster, arguments, span).await?;
     let mut reach = end;
     let mut starts = Vec::new();
@@ -454,6 +467,7 @@ async fn assign(
         stops.0.insert(at.clone(), until);
         deleted = deleted.or_else(|| Some((at, bounds, span.deleted_from(bounds)?)));
     }
+
     if let Some((at, bounds, offset)) = deleted.filter(|_| starts.is_empty()) {
         let earliest = bounds.earliest;
         let latest = bounds.latest;
@@ -464,6 +478,7 @@ async fn assign(
             latest,
         }));
     }
+
     // If all stops are below the current ends, the consumer can finish at the current ends, even if the log has gaps.
     if bounds
         .iter()
@@ -471,6 +486,7 @@ async fn assign(
     {
         reach = End::Latest;
     }
+
     consumer.assign(&starts, reach).await.map_err(fatal)?;
     Ok(stops)
 }
@@ -490,6 +506,7 @@ async fn bounds(
                 .map(|partition| partition.index)
                 .collect()
         };
+
         let wanted: Vec<i32> = if arguments.partition.is_empty() {
             all()
         } else {
@@ -511,6 +528,7 @@ async fn bounds(
             );
         }
     }
+
     let admin = Admin::new(cluster);
     for spec in [OffsetSpec::Earliest, OffsetSpec::Latest]
         .into_iter()

@@ -34,6 +34,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     if !storage::is_of_broker_alone(Path::new(storage::OWN_FOLDER)) {
         variables.take_default("KAFKA_LOG_DIRS", storage::OWN_FOLDER);
     }
+
     variables.take_default("KAFKA_MAINSTEM_ADMIN_LISTENER", ADMIN_LISTENER);
     let file = image::broker::mounted_file(&variables);
     let role = Role::of(&variables, file.is_some())?;
@@ -42,6 +43,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         .map(roles::read_settings)
         .transpose()?
         .unwrap_or_default();
+
     if let Some(path) = &arguments.write_settings {
         return if role == Role::Broker {
             write_settings(variables, file, path)
@@ -49,6 +51,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             Ok(())
         };
     }
+
     roles::start_filtered_logging(log_filter(&mut variables, role), None)?;
     match role {
         Role::Platform => run_platform(variables, file),
@@ -97,6 +100,7 @@ fn log_filter(variables: &mut Variables, role: Role) -> Option<String> {
         .to_ascii_lowercase()
         .replace("fatal", "off");
     let is_known = ["off", "error", "warn", "info", "debug", "trace"].contains(&level.as_str());
+
     if !is_known
         || variables
             .get("MAINSTEM_LOG")
@@ -105,6 +109,7 @@ fn log_filter(variables: &mut Variables, role: Role) -> Option<String> {
     {
         return None;
     }
+
     variables.take(&name);
     Some(level)
 }
@@ -126,10 +131,12 @@ fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<()
         .unwrap_or_else(|| storage::data_folder().to_owned());
     let of_connect = variables.take_settings("CONNECT_").into_iter();
     settings.extend(of_connect.map(|(key, value)| (format!("connect.{key}"), value)));
+
     let of_sql = variables.take_settings("KSQL_KSQL_").into_iter();
     settings.extend(of_sql.map(|(key, value)| (format!("ksql.{key}"), value)));
     let advertised = variables.take("MAINSTEM_ADVERTISE");
     roles::warn(&variables.into_warnings());
+
     // If the folder cannot be written, the start says so, with the next step.
     let _ = storage::mark_for_platform(Path::new(&folder));
     dev::run_in_container(

@@ -119,6 +119,7 @@ pub(super) fn run_in_container(
         logs: true,
         ..Arguments::default()
     };
+
     let overrides = Overrides::split(&Vec::from_iter(settings)).map_err(|failure| {
         failure.next_step(
             "correct or remove its variable; the whole platform takes its addresses from MAINSTEM_ADVERTISE",
@@ -135,6 +136,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
         advertised: &arguments.advertise,
     };
     network.check()?;
+
     let requested = |port: Option<u16>| port.or(arguments.free_ports.then_some(0));
     let listener =
         |role, port, default, option| network.listener(role, requested(port), default, option);
@@ -142,6 +144,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
     let admin_port = network.port(requested(arguments.admin_port), ADMIN_PORT, "--admin-port")?;
     let mut properties = network.broker_settings(kafka_port, admin_port)?;
     properties.extend(overrides.broker);
+
     let config = server_config(data_dir.path(), arguments.ephemeral, properties)?;
     roles::warn(&network.warnings());
     let settings = broker::Settings::review(config)?;
@@ -158,6 +161,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
         let public = local(node.add(broker));
         let kafka = internal.map_or(public, |(_, address)| address);
         turn_on_new_features(kafka).await;
+
         let connect = listener(
             connect::NAME,
             arguments.connect_port,
@@ -170,6 +174,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             sql::DEFAULT_PORT,
             "--sql-port",
         )?;
+
         // Their search for a free port comes last, because it passes the ports of the others.
         let registry = listener(
             registry::NAME,
@@ -196,6 +201,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             .with_registry(registry)
             .with_overrides(overrides.connect)?;
         roles::warn(settings.notices());
+
         let connect = local(node.add(connect::start(&settings, connect)?));
         let settings =
             sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
@@ -203,6 +209,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             .with_registry(registry)
             .with_overrides(overrides.sql)?;
         roles::warn(settings.notices());
+
         let settings = settings.with_postgres(postgres_listener);
         let sql = local(node.add(sql::start(settings, sql, sql::Mode::OnDemand)?));
         for (part, address) in [
@@ -212,6 +219,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
         ] {
             schema_registry::announce(data_dir.path(), part, address)?;
         }
+
         let settings = console::Settings::embedded(console::Neighbours {
             kafka,
             registry,
@@ -220,6 +228,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
         })?;
         let console = local(node.add(console::start(settings, console)?));
         node.ready().await?;
+
         let banner = Banner {
             kafka: public,
             admin,
@@ -269,12 +278,14 @@ async fn turn_on_new_features(kafka: SocketAddr) {
         };
         let admin = Admin::new(&Cluster::connect(client::Config::new(vec![address])).await?);
         let features = admin.describe_features(None).await?;
+
         if OF_COORDINATORS
             .iter()
             .any(|name| features.finalized.contains_key(*name))
         {
             return Ok(false);
         }
+
         let supported = features
             .supported
             .into_iter()
@@ -290,6 +301,7 @@ async fn turn_on_new_features(kafka: SocketAddr) {
             .all::<Vec<_>>()?;
         Ok::<_, client::Error>(true)
     };
+
     match raised.await {
         Ok(false) => {}
         Ok(true) => {
@@ -385,6 +397,7 @@ pub(super) fn setting_of(directory: &Path) -> Result<&str, Failure> {
             Failure::new(Exit::Usage, what).next_step("choose another directory with --data-dir")
         );
     };
+
     if directory.contains(',') {
         return Err(Failure::new(
             Exit::Usage,
@@ -407,6 +420,7 @@ fn server_config(
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.streams.initial.rebalance.delay.ms", "0"),
     ];
+
     if !settings
         .keys()
         .any(|key| key.starts_with("rsm.config.storage."))
@@ -414,10 +428,12 @@ fn server_config(
         // The folder is made when a topic is tiered.
         defaults.push(("mainstem.remote.url", &remote));
     }
+
     if is_ephemeral {
         // The data is deleted at the end, so it need not be safe on the disk.
         defaults.push(("mainstem.durability", "os"));
     }
+
     let defaults = defaults
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -465,6 +481,7 @@ impl Banner<'_> {
             format!("  Console  http://{}", self.console),
             format!("  Kafka    {}", self.kafka),
         ];
+
         if let Some(admin) = self.admin {
             lines.push(format!("  Admin    http://{admin}/metrics"));
         }
@@ -472,6 +489,7 @@ impl Banner<'_> {
         lines.push(format!("  Connect  http://{}", self.connect));
         lines.push(format!("  SQL      http://{}", self.sql));
         lines.push(format!("  psql     {}", sql::postgres_url(self.postgres)));
+
         let fate = if self.is_kept {
             ""
         } else {
@@ -481,6 +499,7 @@ impl Banner<'_> {
             "  Data     {}{fate}",
             in_home(self.data_dir, tilde_folder().as_deref())
         ));
+
         if self.has_log_file {
             let log = self.data_dir.join(LOG_FILE);
             lines.push(format!(
@@ -488,6 +507,7 @@ impl Banner<'_> {
                 in_home(&log, tilde_folder().as_deref())
             ));
         }
+
         let at = match self.kafka.port() {
             _ if self.kafka.ip() != Ipv4Addr::LOCALHOST => {
                 format!(" --bootstrap-server {}", self.kafka)

@@ -102,6 +102,7 @@ impl Arguments {
             Some(status) => *status == Status::Unknown && !self.parts.is_empty(),
             None => self.parts.iter().any(|it| it == part.name()),
         };
+
         match (broken.count(), required.iter().find(is_unknown)) {
             (0, None) => Ok(()),
             (0, Some(part)) => fail(format!("the {} cannot be found or checked", part.name())),
@@ -120,6 +121,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         .await?;
     let health = check(&platform, &arguments.required_parts()).await;
     print(arguments.output.format, &health)?;
+
     if let Some(path) = &arguments.bundle {
         let mut bundle = Box::pin(health::bundle(&platform, &health)).await;
         for url in &arguments.broker_metrics {
@@ -130,6 +132,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         write_bundle(path, &bundle)?;
     }
+
     if parts.contains(&Part::Brokers) && !health.counts.contains_key("topics") {
         // A cluster that does not list its topics ends the command with the exit code of that error.
         cluster.all_topics().await?;
@@ -170,6 +173,7 @@ fn print(format: Format, health: &Report) -> Result<(), Failure> {
         output::width(),
         output::is_colourful(&io::stdout()),
     );
+
     // Scripts read the last line.
     let last_line = text.trim_end().rfind('\n').map_or(0, |end| end + 1);
     text.insert_str(
@@ -228,6 +232,7 @@ fn report(
         }
         text.push('\n');
     }
+
     let [brokers, topics, groups] = [(brokers, "broker"), (topics, "topic"), (groups, "group")]
         .map(|(count, what)| counted(count as u64, what));
     let found = match findings.len() {
@@ -261,6 +266,7 @@ mod tests {
                 .to_owned(),
             next_step: "correct `advertised.listeners` of the broker, or make the address reachable".to_owned(),
         }];
+
         let expected = [
             "broken   broker 1",
             "         advertises the address kafka:9092,",

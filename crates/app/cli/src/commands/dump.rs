@@ -87,6 +87,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             )
             .next_step("use a .log, .index, .timeindex, .txnindex, .snapshot or checkpoint file")
         })?;
+
         if arguments.files.len() > 1 && format == Format::Table {
             crate::output::say(&format!("{}:", path.display()))?;
         }
@@ -192,6 +193,7 @@ mod tests {
         ] {
             assert_eq!(kind(Path::new(path)), expected, "{path}");
         }
+
         assert_eq!(
             files::base_offset(Path::new("d/00000000000000000042.index")),
             42

@@ -324,6 +324,7 @@ impl Document for GroupDocument {
         if let (Some(epoch), Some(assignment)) = (self.epoch, self.assignment_epoch) {
             fields.push(("epoch", format!("{epoch} (assignment {assignment})")));
         }
+
         let mut sections = vec![
             Section::Fields(fields),
             Section::Grid(Grid::of(&self.partitions)),
@@ -350,6 +351,7 @@ fn total_lag(partitions: &[Partition]) -> String {
     } else {
         lags.into_iter().fold(0, groups::add_lags).to_string()
     };
+
     // A script expects a number.
     let is_marked =
         partitions.iter().any(|partition| partition.lag_estimated) && output::width().is_some();
@@ -358,6 +360,7 @@ fn total_lag(partitions: &[Partition]) -> String {
     } else {
         known
     };
+
     match partitions
         .iter()
         .filter(|partition| partition.current_offset.is_none())
@@ -380,6 +383,7 @@ fn longest_time_lag(partitions: &[Partition]) -> Option<String> {
             .filter(|partition| partition.lag.is_some_and(|lag| lag > 0))
     };
     lagging().next()?;
+
     let Some(ms) = lagging().filter_map(|partition| partition.lag_ms).max() else {
         return Some("unknown".to_owned());
     };
@@ -436,6 +440,7 @@ pub(super) async fn admin(arguments: &ClusterArguments) -> Result<Admin, Failure
 async fn list(arguments: List) -> Result<(), Failure> {
     let admin = admin(&arguments.cluster).await?;
     let listed = admin.list_groups(&GroupFilter::default()).await?.all()?;
+
     // Older brokers cannot filter. All their groups are classic.
     let is_wanted = |group: &GroupListing| {
         (arguments.types.is_empty()
@@ -447,6 +452,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
                     .state
                     .is_some_and(|state| arguments.states.contains(&state)))
     };
+
     let groups: Vec<_> = listed.into_iter().filter(is_wanted).collect();
     let mut lags = Vec::new();
     if arguments.wide.is_wide(arguments.output.format) {
@@ -454,6 +460,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
             .await
             .unwrap_or_default();
     }
+
     lags.resize(groups.len(), None);
     let rows: Vec<GroupRow> = groups
         .into_iter()
@@ -487,6 +494,7 @@ async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>
             positions.push(request.await.ok().flatten().unwrap_or_default());
         }
     }
+
     let ends = log_ends(admin, positions.iter().flat_map(BTreeMap::keys))
         .await
         .unwrap_or_default();
@@ -494,6 +502,7 @@ async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>
         .lags_of_groups(admin.cluster(), &positions, &ends)
         .await;
     let mut totals = Vec::new();
+
     for ((group, positions), lags) in listed.iter().zip(&positions).zip(lags) {
         warn_beyond_end(&group.group_id, &lags);
         let records = lags
@@ -541,6 +550,7 @@ async fn describe_one(admin: &Admin, name: &str) -> Result<GroupDocument, Error>
         };
         partitions.iter().map(assigned).collect()
     };
+
     let members = group.members.iter().map(|member| Member {
         host: host(member),
         member: member.member_id.clone(),
@@ -576,6 +586,7 @@ fn tasks(member: &StreamsMember) -> Vec<Task> {
         warmup,
     } = &member.assignment;
     let mut tasks = Vec::new();
+
     for (role, by_subtopology) in [
         ("active", active),
         ("standby", standby),
@@ -608,6 +619,7 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
             .iter()
             .for_each(|at| owners.entry(at).or_default().push(&member.member_id));
     }
+
     let known: BTreeSet<&TopicPartition> =
         positions.keys().chain(owners.keys().copied()).collect_set();
     let ends = log_ends(admin, known.iter().copied()).await?;
@@ -615,6 +627,7 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
         .lags(admin.cluster(), &positions, &ends)
         .await;
     warn_beyond_end(&group.group_id, &lags);
+
     let lag = |at: &TopicPartition| lags.get(at).map(|lag| lag.records);
     let lagging = positions
         .iter()
@@ -694,10 +707,12 @@ async fn delete_offsets(arguments: DeleteOffsets) -> Result<(), Failure> {
     if described.is_ok_and(|group| group.description.group_type == GroupType::Share) {
         return delete_share_offsets(&admin, &arguments).await;
     }
+
     let mut partitions = Vec::new();
     for selection in &arguments.topics {
         partitions.extend(selection.resolve(&admin).await?);
     }
+
     let committed = admin.group_offsets(&arguments.group).await?;
     // A group goes with its last offset.
     let before = Before::new(
@@ -739,6 +754,7 @@ async fn delete_share_offsets(admin: &Admin, arguments: &DeleteOffsets) -> Resul
         return Err(Failure::new(Exit::Usage, what)
             .next_step(format!("use --topic {}", terminal::word(&selection.topic))));
     }
+
     let topics: Vec<String> = arguments
         .topics
         .iter()
@@ -795,6 +811,7 @@ mod tests {
             lag_ms: current_offset.map(|_| 125_400),
             member: member.map(str::to_owned),
         };
+
         let member = Member {
             member: "m-1".to_owned(),
             instance: None,
@@ -807,6 +824,7 @@ mod tests {
             epoch: None,
             target_assignment: None,
         };
+
         let described = GroupDocument {
             group: "g".to_owned(),
             group_type: "Classic",
@@ -820,6 +838,7 @@ mod tests {
             members: vec![member],
             partitions: vec![partition(0, Some(4), Some("m-1")), partition(1, None, None)],
         };
+
         let sections = described.sections();
         let [
             Section::Fields(fields),
@@ -829,6 +848,7 @@ mod tests {
         else {
             panic!("{sections:?}")
         };
+
         assert!(
             fields.contains(&("lag", "5 (no committed offset in 1 partition)".to_owned())),
             "{fields:?}"
@@ -847,6 +867,7 @@ mod tests {
             members.draw(false),
             "MEMBER  INSTANCE  CLIENT  HOST       PARTITIONS\nm-1     -         c       127.0.0.1           1"
         );
+
         for (partitions, lag) in [
             (
                 vec![partition(0, Some(4), None), partition(1, Some(9), None)],
@@ -860,6 +881,7 @@ mod tests {
         ] {
             assert_eq!(total_lag(&partitions), lag);
         }
+
         let unused = GroupDocument {
             members: Vec::new(),
             ..described

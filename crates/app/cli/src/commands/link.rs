@@ -40,6 +40,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             )
             .next_step("choose another directory")
         })?;
+
     let mut out = io::stdout().lock();
     for link in links {
         writeln!(out, "{}", link.display())?;

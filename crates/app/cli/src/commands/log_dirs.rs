@@ -94,6 +94,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         .describe_cluster(DescribeClusterOptions::default())
         .await?;
     let mut brokers: Vec<_> = known.brokers.iter().map(|broker| broker.id).collect();
+
     if let Some(unknown) = arguments
         .brokers
         .iter()
@@ -104,6 +105,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
                 .next_step("`mainstem cluster info` shows the existing brokers"),
         );
     }
+
     if !arguments.brokers.is_empty() {
         brokers.retain(|broker| arguments.brokers.contains(&broker.0));
     }
@@ -135,6 +137,7 @@ fn log_dir_row(broker: i32, dir: &LogDir, topics: &[String]) -> LogDirRow {
             });
         }
     }
+
     LogDirRow {
         broker,
         path: dir.path.clone(),

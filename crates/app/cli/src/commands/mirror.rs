@@ -136,6 +136,7 @@ fn start(arguments: Arguments) -> Result<(), Failure> {
     if accept_loss {
         flows.iter_mut().for_each(Settings::accept_loss);
     }
+
     flows.iter().for_each(|flow| roles::warn(flow.notices()));
     roles::start_logging(None)?;
     let aborted = || {

@@ -123,6 +123,7 @@ pub(super) fn read(path: &Path) -> Result<(String, Vec<u8>), Failure> {
             unreadable("it is larger than 16 MiB").next_step("build it without debug information")
         );
     }
+
     Ok((
         path.file_stem()
             .unwrap_or_default()
@@ -148,6 +149,7 @@ impl ServerArguments {
                 "start both with `mainstem dev`, or choose one with --url",
             )
         })?;
+
         if let Ok(versions) = serde_json::from_slice(&response.body) {
             return Ok(versions);
         }

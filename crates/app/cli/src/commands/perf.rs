@@ -161,6 +161,7 @@ impl Document for Measurement {
             ("records/s", format!("{:.0}", self.records_per_second)),
             ("MiB/s", format!("{:.2}", self.mib_per_second)),
         ];
+
         if let Some(latency) = &self.latency_ms {
             fields.extend([
                 ("mean", format!("{:.3} ms", latency.mean)),
@@ -207,6 +208,7 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
     let mut config = producer::Config::default();
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     cluster::reach_brokers(&cluster).await?;
+
     let producer = Producer::new(&cluster, config);
     let value = payload(arguments.size);
     let every = if arguments.rate.is_some() {
@@ -219,6 +221,7 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
     let mut progress = Progress::new(Total::Records(arguments.records), false);
     let mut interrupt = Interrupt::listen()?;
     let started = Instant::now();
+
     for number in 0..arguments.records {
         if interrupt.is_requested() {
             break;
@@ -231,6 +234,7 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
                 _ = interrupt.wait() => break,
             }
         }
+
         let record = Record {
             topic: &arguments.topic,
             value: Some(&value),
@@ -243,15 +247,18 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
         while let Some(Ok(done)) = timed.try_join_next() {
             note(&mut histogram, done?);
         }
+
         progress.records += 1;
         progress.bytes += value.len() as u64;
         progress.show();
     }
+
     producer.flush().await?;
     let took = started.elapsed();
     while let Some(Ok(done)) = timed.join_next().await {
         note(&mut histogram, done?);
     }
+
     progress.finish("acknowledged");
     let measured = Measurement::new(progress.records, progress.bytes, took, Some(&histogram));
     output::describe(arguments.output.format, &measured)?;
@@ -279,12 +286,14 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
     consumer
         .assign_topic(&arguments.topic, &[], Start::Earliest, End::Latest)
         .await?;
+
     let max_records = arguments.records.unwrap_or(u64::MAX);
     let mut progress = Progress::new(
         arguments.records.map_or(Total::Unknown, Total::Records),
         false,
     );
     let mut interrupt = Interrupt::listen()?;
+
     while progress.records < max_records && !consumer.is_finished() && !interrupt.is_requested() {
         let polled = tokio::select! {
             polled = consumer.poll(Duration::from_secs(1)) => polled,
@@ -302,6 +311,7 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
         }
         progress.show();
     }
+
     let took = started.elapsed();
     progress.finish("read");
     if !interrupt.is_requested()
@@ -318,6 +328,7 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
             Failure::new(Exit::NotFound, what).next_step("`mainstem perf produce` writes more")
         );
     }
+
     output::describe(
         arguments.output.format,
         &Measurement::new(progress.records, progress.bytes, took, None),
@@ -334,12 +345,14 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
             format!("--size is {}, but must be at least 16", arguments.size),
         ));
     }
+
     let mut config = producer::Config {
         linger: Duration::ZERO,
         ..producer::Config::default()
     };
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     cluster::reach_brokers(&cluster).await?;
+
     let producer = Producer::new(&cluster, config);
     // This record may create the topic. The id of the run marks our records, because the topic may have others.
     let run: u64 = u64::from_be_bytes(
@@ -351,16 +364,19 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
     let mut value = payload(arguments.size);
     value[..8].copy_from_slice(&run.to_be_bytes());
     value[8..16].copy_from_slice(&u64::MAX.to_be_bytes());
+
     let warm = Record {
         topic: &arguments.topic,
         value: Some(&value),
         ..Record::default()
     };
     producer.send(warm).await?.wait().await?;
+
     let mut consumer = Consumer::new(&cluster, consumer::Config::default());
     consumer
         .assign_topic(&arguments.topic, &[], Start::Latest, End::Never)
         .await?;
+
     let interrupt = Interrupt::listen()?;
     let started = Instant::now();
     let rate = arguments.rate;
@@ -380,9 +396,11 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
                 })
                 .await?;
         }
+
         producer.flush().await?;
         Ok::<(), Failure>(())
     };
+
     let mut stopped = interrupt.clone();
     let reading = async {
         let mut seen = 0;
@@ -400,6 +418,7 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
                 );
                 return Err(Failure::new(Exit::Timeout, what));
             };
+
             let now = started.elapsed();
             for record in batch.records() {
                 if let Some(number) = number_of(record?.value, run) {
@@ -407,12 +426,15 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
                     seen += 1;
                 }
             }
+
             (progress.records, progress.bytes) = (seen, seen * arguments.size as u64);
             progress.show();
         }
+
         progress.finish("came back");
         Ok(histogram)
     };
+
     let (sent, read) = tokio::join!(sending, reading);
     sent?;
     let histogram = read?;

@@ -87,6 +87,7 @@ impl PlatformArguments {
                 groups = server_groups(cluster).await.unwrap_or_default();
             }
         };
+
         let _ = timeout(DISCOVERY_TIMEOUT, Box::pin(discovery)).await;
         of_dev.resize(options.len(), None);
         let profile = arguments.registry_properties()?;
@@ -102,12 +103,14 @@ impl PlatformArguments {
                     Arc::new(server),
                 )
             };
+
             let named = [typed.join(","), env::var(variable).unwrap_or_default()]
                 .into_iter()
                 .find(|urls| !urls.trim().is_empty());
             let of_profile = profile
                 .get(schema_registry::URL)
                 .filter(|_| part == Part::Registry && named.is_none());
+
             let Some(urls) = named.as_ref().or(of_profile) else {
                 let groups = groups
                     .iter()
@@ -121,6 +124,7 @@ impl PlatformArguments {
                 }
                 continue;
             };
+
             for url in urls.split(',') {
                 let defaults = of_profile
                     .map(|_| client_settings(&profile))

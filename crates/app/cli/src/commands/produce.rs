@@ -211,6 +211,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     config.compression = arguments
         .compression
         .map_or(config.compression, Method::codec);
+
     let began = Instant::now();
     cluster::reach_brokers(&cluster).await?;
     let (batch_size, buffer_memory) = sizes(began.elapsed());
@@ -227,6 +228,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         .into());
     }
+
     if !arguments.cluster.sets(&["batch.size"])? {
         config.batch_size = batch_size;
     }
@@ -236,6 +238,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         config.buffer_memory = buffer_memory;
     }
+
     let encoders = arguments
         .schemas
         .encoders(&arguments.topic, &arguments.cluster)?;
@@ -259,6 +262,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             sent = sending.all() => (sent, None),
         }
     };
+
     // Delivers the records that were read before a signal or an error in the input.
     progress.clear();
     let what = || {
@@ -274,6 +278,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     progress::note_if_slow(producer.flush(), what).await?;
     sent.map_err(|stopped| stopped.failure(progress.records))?;
+
     if let Some(exit) = ended {
         note!(
             "stopped after {}, all delivered",
@@ -281,6 +286,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         );
         return Err(Failure::ended(exit));
     }
+
     progress.finish(&format!("to `{}`", arguments.topic));
     Ok(())
 }

@@ -211,6 +211,7 @@ fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
             .bootstrap_server
             .map(|servers| ("bootstrap.servers".to_owned(), servers)),
     );
+
     if !properties.contains_key("bootstrap.servers") {
         return Err(Failure::new(
             Exit::Usage,
@@ -218,6 +219,7 @@ fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
         )
         .next_step("add --bootstrap-server HOST:PORT"));
     }
+
     crate::cluster::check(&properties)?;
     profiles.create(&arguments.name, &properties)?;
     output::say(&format!("created profile `{}`", arguments.name))?;

@@ -139,6 +139,7 @@ impl Entity {
                 self.default_ip,
             ),
         ];
+
         let named = parts
             .into_iter()
             .filter(|(_, name, is_default)| name.is_some() || *is_default);
@@ -232,6 +233,7 @@ async fn unset(arguments: Unset) -> Result<(), Failure> {
         .await?
         .remove(&entity)
         .unwrap_or_default();
+
     if let Some(key) = arguments
         .keys
         .iter()
@@ -242,6 +244,7 @@ async fn unset(arguments: Unset) -> Result<(), Failure> {
                 .next_step("`mainstem quota list` shows the existing quotas"),
         );
     }
+
     alter(
         &admin,
         entity,

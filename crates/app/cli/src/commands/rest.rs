@@ -55,6 +55,7 @@ impl LoginArguments {
                 .into_iter()
                 .filter(|(key, _)| crate::cluster::is_registry_property(key)),
         );
+
         if let Some(path) = &self.ca_file {
             properties
                 .retain(|key, _| !key.contains("ssl.truststore.") && !key.contains("ssl.ca."));
@@ -63,6 +64,7 @@ impl LoginArguments {
                 path.display().to_string(),
             );
         }
+
         let has_own_login =
             self.user.is_none() && properties.keys().any(|key| key.contains(".auth."));
         let token = || {
@@ -72,6 +74,7 @@ impl LoginArguments {
                 Tokens::of(&file)?.current()
             }
         };
+
         if let Some(credentials) = self.credentials(&file, has_own_login)?.or_else(token) {
             properties.retain(|key, _| !key.contains(".auth."));
             properties.insert(
@@ -169,11 +172,13 @@ impl Server {
         let mut client = Client::new();
         let tls = Tls::from_settings(file.iter().filter(|(key, _)| key.starts_with("ssl.")));
         (client.tls, _) = tls.map_err(|error| usage(error.to_string()))?;
+
         let credentials = login.credentials(&file, url.credentials().is_some())?;
         if let Some(path) = login.ca_file {
             (client.tls.roots, client.tls.roots_opening) =
                 (Roots::Pem(Pem::File(path)), Default::default());
         }
+
         let has_login = credentials.is_some() || url.credentials().is_some();
         let tokens = if has_login { None } else { Tokens::of(&file) };
         Ok(Self {
@@ -249,6 +254,7 @@ pub(super) fn failure(error: &web::Error, server: &str, how_to_start: &str) -> F
         ErrorKind::InvalidRequest => return Failure::new(Exit::Usage, error.to_string()),
         _ => return Failure::new(Exit::Other, error.to_string()),
     }
+
     let reason = error.reason();
     let reason = reason
         .strip_prefix("cannot be reached: ")
@@ -293,6 +299,7 @@ mod tests {
                 "{text}"
             );
         }
+
         assert!(
             !url("ftp://user:secret@host")
                 .unwrap_err()

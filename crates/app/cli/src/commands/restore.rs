@@ -50,6 +50,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (repository, point) = arguments.point.choose(&config).await?;
     let folders = output::joined(config.log_dirs().iter().map(|path| path.display()));
     note!("restoring {} into {folders}", describe(&point));
+
     let report = Box::pin(backup::restore(
         &Host::default(),
         &config,
@@ -57,12 +58,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         &options,
     ))
     .await?;
+
     for warning in &report.warnings {
         note!("warning: {warning}");
     }
     for damage in &report.skipped {
         note!("warning: left out {damage}");
     }
+
     let replicas = counted(report.replicas, "partition");
     let size = byte_size(report.bytes);
     output::say(&format!(
@@ -86,6 +89,7 @@ impl Arguments {
                 "use -c with the settings of the new node, or --override log.dirs=DIR",
             ));
         }
+
         if self.skip_tiered && self.adopt {
             let failure = Failure::new(
                 Exit::Usage,
@@ -93,6 +97,7 @@ impl Arguments {
             );
             return Err(failure.next_step("restore without --adopt"));
         }
+
         let roles = config.node.process_roles;
         if self.brokers.is_empty()
             && !(roles.broker && roles.controller && config.controller_addresses().len() <= 1)
@@ -105,6 +110,7 @@ impl Arguments {
                 "give all of them the same --brokers and --name, such as `--brokers 1,2,3 --name march`",
             ));
         }
+
         let mut options = RestoreOptions::default();
         options.name = self
             .name

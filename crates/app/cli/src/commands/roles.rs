@@ -242,6 +242,7 @@ pub(super) fn failure(error: Error, other_directory: &str) -> Failure {
         | Error::Serve { .. }
         | Error::SqlStart(_) => (Exit::Other, None),
     };
+
     let failure = Failure::new(exit, with_causes(&error));
     match next_step {
         Some(step) => failure.next_step(step),

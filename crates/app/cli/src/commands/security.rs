@@ -194,6 +194,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             ..login
         };
         host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
+
         let certificate = authority.issue(
             &[arguments.machine().host],
             Purpose::Http,
@@ -201,6 +202,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         )?;
         write_private(&own.join(HTTP_CERTIFICATE), &certificate)?;
         write_private(&own.join(CA_CERTIFICATE), &trusted)?;
+
         let folder = arguments
             .node_dir
             .as_ref()
@@ -234,6 +236,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         )?;
         write_private(&own.join(NODE_CERTIFICATE), &certificate)?;
         write_private(&own.join(CA_CERTIFICATE), &trusted)?;
+
         let sections = plan.settings(id, arguments.node_dir.as_deref().unwrap_or(&own));
         let text = sections
             .iter()
@@ -242,6 +245,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             &own.join(NODE_SETTINGS),
             &text.collect::<Vec<_>>().join("\n"),
         )?;
+
         let settings = plan
             .settings(id, &own)
             .into_iter()
@@ -277,6 +281,7 @@ fn server_file(
             placement.folder.join(CA_CERTIFICATE).display().to_string(),
         ),
     ];
+
     let client = login.settings(
         connection
             .map(|(key, value)| (key.to_owned(), value))
@@ -340,6 +345,7 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
         "made a certificate authority and the administrator `{admin}` in {}",
         folder.display()
     ))?;
+
     for (id, node) in (1..).zip(&arguments.nodes) {
         let own = folder.join(format!("node-{id}"));
         let start = shown(
@@ -349,6 +355,7 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
                 .unwrap_or(&own)
                 .join(NODE_SETTINGS),
         );
+
         let copy = match &arguments.node_dir {
             Some(target) => format!("copy {} to {} there, and ", own.display(), target.display()),
             None => String::new(),
@@ -358,6 +365,7 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
             node.host
         ))?;
     }
+
     for server in Server::ALL {
         let name = server.name();
         let machine = arguments.machine();
@@ -369,6 +377,7 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
                 target.display()
             )
         });
+
         let start = format!(
             "mainstem {} {}",
             server.command(&machine),
@@ -380,6 +389,7 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
             copy.unwrap_or_default()
         ))?;
     }
+
     let settings = shown(folder.join(ADMIN_SETTINGS));
     output::say(&format!(
         "then run `mainstem profile create {} --file {settings} --use`",
@@ -395,6 +405,7 @@ fn issue(arguments: &Issue) -> Result<(), Failure> {
         http,
         validity,
     } = arguments;
+
     let path = folder.join(CA_KEY);
     let key = fs::read_to_string(&path).map_err(|error| {
         let exit = if error.kind() == io::ErrorKind::NotFound {
@@ -405,6 +416,7 @@ fn issue(arguments: &Issue) -> Result<(), Failure> {
         Failure::new(exit, format!("cannot read {}: {error}", path.display()))
             .next_step("name the directory that `mainstem security init` has made")
     })?;
+
     let is_own = |name| {
         fs::canonicalize(file)
             .is_ok_and(|file| fs::canonicalize(folder.join(name)).is_ok_and(|own| own == file))
@@ -416,8 +428,10 @@ fn issue(arguments: &Issue) -> Result<(), Failure> {
         )
         .next_step("choose another --file"));
     }
+
     let purpose = if *http { Purpose::Http } else { Purpose::Node };
     let certificate = Authority::with_key(&key)?.issue(hosts, purpose, validity.days)?;
+
     // A node may read the file at any time.
     let temporary = file.with_extension(format!("new-{}", std::process::id()));
     write_private(&temporary, &certificate)?;
@@ -425,6 +439,7 @@ fn issue(arguments: &Issue) -> Result<(), Failure> {
         let _ = fs::remove_file(&temporary);
         return Err(unwritable(file, &error));
     }
+
     output::say(&format!(
         "wrote a key and a certificate for {} to {}",
         hosts.join(", "),

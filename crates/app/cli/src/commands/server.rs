@@ -41,6 +41,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             let _ = host::process::terminate(std::process::id());
         });
     }
+
     let file = arguments
         .properties
         .as_deref()
@@ -52,6 +53,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         arguments.overrides,
     )?;
     roles::start_logging(None)?;
+
     let cluster_id = Variables::new(roles::environment()).take("CLUSTER_ID");
     serve(
         config,
@@ -81,6 +83,7 @@ pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failu
             "warning: CLUSTER_ID is {cluster_id}, but the data belongs to cluster {other}; the server uses {other}"
         );
     }
+
     let banner = Banner::of(settings.config());
     roles::run(roles::broker_aborted, async move |node| {
         let broker = start(settings, options).await?;
@@ -202,6 +205,7 @@ impl Banner {
                 self.node_id
             ),
         };
+
         let lines = [
             ready_line(self.node_id, now),
             format!("[{time}] INFO Listening on {addresses} (mainstem.server)"),
@@ -275,6 +279,7 @@ mod tests {
             line(&[("num.io.threads", "8"), ("num.partitions", "3")]),
             None
         );
+
         let all = [
             ("num.io.threads", "9"),
             ("log.preallocate", "true"),
@@ -340,6 +345,7 @@ mod tests {
                 .to_string()
                 .contains("did you mean `log.dirs`?")
         );
+
         for (file, over) in [
             (None, Some(pair("num.partitoins", "1"))),
             (None, Some(pair("num.partitions", "many"))),

@@ -95,6 +95,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
         url,
         login,
     } = arguments;
+
     let statements = match &file {
         Some(path) => Some(read(path)?),
         None if !execute.is_empty() => Some(execute.join("\n")),

@@ -144,6 +144,7 @@ fn format(arguments: &Format) -> Result<(), Failure> {
         .map(NodeId)
         .or(configured)
         .unwrap_or(NodeId(1));
+
     // Checks all directories before it changes one.
     for folder in folders
         .iter()
@@ -158,6 +159,7 @@ fn format(arguments: &Format) -> Result<(), Failure> {
             return Err(formatted(&folder.display().to_string(), &cluster, &node));
         }
     }
+
     let new_id = || TopicId(uuid::Uuid::new_v4()).to_string();
     if let Some(path) = arguments
         .log_dirs
@@ -171,6 +173,7 @@ fn format(arguments: &Format) -> Result<(), Failure> {
         if known.is_some() {
             note!("warning: --add-scram has no effect on a directory that is already formatted");
         }
+
         let cluster_id = arguments
             .cluster_id
             .clone()
@@ -185,6 +188,7 @@ fn format(arguments: &Format) -> Result<(), Failure> {
         .map_err(|reason| Failure::new(Exit::Usage, reason))?;
         return report(&folders, &cluster_id, node_id);
     }
+
     let unusable = |error: storage::Error| Failure::new(Exit::Other, with_causes(&error));
     let manager = LogManager::open(StorageOptions::new(folders.clone())).map_err(unusable)?;
     let existing = manager.meta_properties();
@@ -202,6 +206,7 @@ fn format(arguments: &Format) -> Result<(), Failure> {
             &known.node_id.to_string(),
         ));
     }
+
     let known = existing.map(|known| known.cluster_id);
     let cluster_id = arguments
         .cluster_id

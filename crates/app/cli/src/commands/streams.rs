@@ -120,6 +120,7 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
             .filter(|topic| topic.role == Role::Input);
         inputs.extend(read.map(|topic| topic.topic.clone()));
     }
+
     let end = if arguments.to_latest {
         Target::Latest
     } else {
@@ -129,6 +130,7 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
     options.inputs = vec![(inputs, arguments.to_datetime.map_or(end, Target::Time))];
     (options.internal_topics, options.force) = (arguments.internal_topics, arguments.force);
     options.forget_topology = true;
+
     let reset = Reset::plan(&admin, &application, &options).await?;
     let changes = Changes {
         application: application.id.clone(),
@@ -137,6 +139,7 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
         forgets_topology: reset.forgets_topology(),
     };
     output::describe(arguments.output.format, &changes)?;
+
     for topic in application
         .topics
         .iter()
@@ -149,6 +152,7 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
             );
         }
     }
+
     let scope = format!(
         "the offsets of {} and {}",
         counted(changes.offsets.len() as u64, "partition"),
@@ -159,6 +163,7 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
         note!("nothing was changed; use --execute to reset the application");
         return Ok(());
     }
+
     reset.execute(&admin).await?;
     note!("reset {scope}; instances in Java also need `KafkaStreams.cleanUp()` before they start");
     Ok(())

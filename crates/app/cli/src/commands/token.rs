@@ -214,12 +214,14 @@ async fn create(arguments: Create) -> Result<(), Failure> {
         output,
         cluster,
     } = arguments;
+
     if let Some(file) = file.as_ref().filter(|file| file.exists()) {
         return Err(secrets::unwritable(
             file,
             &io::ErrorKind::AlreadyExists.into(),
         ));
     }
+
     let admin = cluster.connect_to_change().await?;
     let token = admin
         .create_token(&NewToken {
@@ -228,6 +230,7 @@ async fn create(arguments: Create) -> Result<(), Failure> {
             max_lifetime,
         })
         .await?;
+
     let mut secret = Vec::new();
     text::base64(&mut secret, &token.hmac, true);
     let secret = String::from_utf8_lossy(&secret).into_owned();
@@ -244,12 +247,14 @@ async fn create(arguments: Create) -> Result<(), Failure> {
             is_token: true,
         }
         .save(file, &cluster);
+
         if saved.is_err() {
             // Nobody has its secret, and it expires by itself if this fails.
             let _ = admin.expire_token(&token.hmac, None).await;
             return saved;
         }
     }
+
     output::describe(
         output.format,
         &TokenRow {

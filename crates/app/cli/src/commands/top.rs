@@ -60,6 +60,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .find(&cluster, &arguments.cluster, Part::ALL)
             .await?,
     );
+
     if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
         let report = health.0.check(&health.1, HEALTH_WAIT).await;
         let lacks_controller = report.parts.get(&Part::Brokers) == Some(&Status::Broken)
@@ -67,6 +68,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .findings
                 .iter()
                 .any(|it| it.finding.subject == "metadata quorum");
+
         // Dead brokers then stay the leaders of their partitions, and each request for them runs into its timeout.
         let max_wait = if lacks_controller {
             HEALTH_WAIT
@@ -83,6 +85,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         output::print(&(view.snapshot().join("\n") + "\n"))?;
         return Ok(sampled?);
     }
+
     let mut keys = keys();
     loop {
         let screen = Screen::enter()?;
@@ -95,6 +98,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         )
         .await;
         drop(screen);
+
         match reason? {
             CloseReason::Quit => return Ok(()),
             // Ctrl-Z: the process stops here, and continues when the shell brings it to the foreground.
@@ -150,6 +154,7 @@ async fn watch(
     let mut resize = listen(Signal::Resize)?;
     let mut suspend = listen(Signal::Suspend)?;
     let [mut next_sample, mut next_check] = [tokio::time::Instant::now(); 2];
+
     // At most one request for a sample, in a task of its own, so that keys work while it waits for a broker.
     let mut samples = JoinSet::new();
     let mut sampler = Sampler::default();

@@ -267,6 +267,7 @@ impl Document for TopicDocument {
             fields.push(("records", or_dash(counts.and_then(Count::total))));
             fields.push(("size", or_dash(size.map(byte_size))));
         }
+
         // Only settings of this topic itself. `mainstem config describe --all` shows the others.
         for config in self
             .configs
@@ -276,6 +277,7 @@ impl Document for TopicDocument {
             let value = config.value.as_deref().unwrap_or("(hidden)");
             fields.push(("config", format!("{}={value}", config.name)));
         }
+
         let grid = if self.is_wide {
             Grid::wide(&self.partitions)
         } else {
@@ -306,6 +308,7 @@ async fn create(arguments: Create) -> Result<(), Failure> {
         configs: with_numbers(&arguments.configs),
         ..Default::default()
     };
+
     let topics: Vec<NewTopic> = arguments.names.iter().map(topic).collect();
     let missing = partition_counts(&admin, &arguments.names)
         .await
@@ -340,6 +343,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
     } else {
         Sizes::new()
     };
+
     // A script that copies all topics must also get those with schemas and statements.
     let is_hidden = |topic: &Topic| {
         inspect::is_internal(topic)
@@ -434,6 +438,7 @@ async fn describe_one(
                 .copied(),
         }
     };
+
     let configs = configs.into_iter().map(|config| Setting {
         name: config.name,
         value: config.value,
@@ -468,6 +473,7 @@ async fn offsets(admin: &Admin, topic: &Topic, spec: OffsetSpec) -> Result<Offse
             )
         })
         .collect_map();
+
     let listed: Vec<_> = admin
         .list_offsets(&specs, IsolationLevel::ReadUncommitted)
         .await
@@ -491,6 +497,7 @@ async fn alter(arguments: Alter) -> Result<(), Failure> {
             .map(|(key, _)| key)
             .chain(&arguments.delete_configs),
     )?;
+
     let admin = arguments.cluster.connect_to_change().await?;
     let sets = with_numbers(&arguments.configs)
         .into_iter()
@@ -500,12 +507,14 @@ async fn alter(arguments: Alter) -> Result<(), Failure> {
         .iter()
         .map(|key| ConfigChange::Delete(key.clone()));
     let changes: Vec<ConfigChange> = sets.chain(deletes).collect();
+
     // So that a missing topic gives the same error for every kind of change.
     let present = admin
         .describe_topic(&arguments.name)
         .await?
         .partitions
         .len();
+
     if !changes.is_empty() {
         let resource = Resource::Topic(arguments.name.clone());
         admin
@@ -513,6 +522,7 @@ async fn alter(arguments: Alter) -> Result<(), Failure> {
             .await
             .only()?;
     }
+
     if let Some(count) = arguments.partitions {
         let topic = NewPartitions {
             topic: arguments.name.clone(),
@@ -521,6 +531,7 @@ async fn alter(arguments: Alter) -> Result<(), Failure> {
         };
         let wanted = usize::try_from(count).unwrap_or(0);
         let before = Before::new(&admin, (present < wanted).then(|| arguments.name.clone()));
+
         if let Err(error) = admin.create_partitions(&[topic], false).await.only() {
             // The same code also refuses a number that is too large.
             let is_done =
@@ -558,6 +569,7 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
             return Ok(());
         }
     }
+
     let topics: Vec<TopicRef> = arguments
         .names
         .iter()

@@ -317,6 +317,7 @@ async fn abort_hanging(admin: &Admin, at: TopicPartition, offset: i64) -> Result
         )
         .next_step("`mainstem txn find-hanging` lists the hanging transactions"));
     };
+
     // Its coordinator could still commit it in its other partitions.
     if let Some(id) = transactions::transactional_id(admin, &open).await? {
         let what = format!(
@@ -328,6 +329,7 @@ async fn abort_hanging(admin: &Admin, at: TopicPartition, offset: i64) -> Result
         );
         return Err(Failure::new(Exit::Other, what).next_step(next_step));
     }
+
     let out_of_range = |_| {
         Failure::new(
             Exit::Other,
@@ -337,6 +339,7 @@ async fn abort_hanging(admin: &Admin, at: TopicPartition, offset: i64) -> Result
             ),
         )
     };
+
     let abort = AbortTransaction {
         producer_id: open.producer_id,
         producer_epoch: i16::try_from(open.producer_epoch).map_err(out_of_range)?,
@@ -361,6 +364,7 @@ async fn find_hanging(arguments: FindHanging) -> Result<(), Failure> {
     {
         return Err(client::Error::UnknownTopic(missing.clone()).into());
     }
+
     let is_wanted = |name: &str| {
         arguments.topics.is_empty() || arguments.topics.iter().any(|named| named == name)
     };
@@ -374,6 +378,7 @@ async fn find_hanging(arguments: FindHanging) -> Result<(), Failure> {
             }
         }
     }
+
     let age_ms = i64::try_from(arguments.older_than.as_millis()).unwrap_or(i64::MAX);
     let before_ms = Timestamp::now().as_millisecond().saturating_sub(age_ms);
     output::list(

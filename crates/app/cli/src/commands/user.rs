@@ -161,6 +161,7 @@ fn read_password() -> Result<String, Failure> {
         .take(MAX_PASSWORD_BYTES + 1)
         .read_line(&mut line);
     read.map_err(|error| Failure::new(Exit::Usage, format!("cannot read the password: {error}")))?;
+
     let password = line
         .trim_start_matches('\u{feff}')
         .trim_end_matches(['\r', '\n']);
@@ -182,6 +183,7 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
         mechanism,
         cluster,
     } = arguments;
+
     let password = if password_stdin {
         read_password()?
     } else {
@@ -189,6 +191,7 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
     };
     let admin = cluster.connect_to_change().await?;
     let mut mechanisms = mechanisms_of(&admin, &name).await?;
+
     match (is_new, mechanisms.is_empty()) {
         (true, false) => {
             return Err(
@@ -199,9 +202,11 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
         (false, true) => return Err(unknown(&name)),
         _ => {}
     }
+
     let mechanism = mechanism
         .or(mechanisms.last().copied())
         .unwrap_or(ScramMechanism::ScramSha512);
+
     // First the file: a password that nobody has would lock the user out.
     if let Some(file) = &file {
         Login {
@@ -212,6 +217,7 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
         }
         .save(file, &cluster)?;
     }
+
     if let Err(failure) = change(&admin, &name, mechanism, Some(&password)).await {
         // After a timeout, the password may be set.
         if let Some(file) =
@@ -221,6 +227,7 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
         }
         return Err(failure);
     }
+
     let done = if is_new {
         "created user"
     } else {
@@ -232,6 +239,7 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
         None => format!("{done} `{name}`; its password is {password}"),
     })?;
     mechanisms.retain(|other| *other != mechanism);
+
     for other in mechanisms {
         let changed = change(&admin, &name, other, Some(&password)).await;
         changed.map_err(|failure| {
@@ -268,6 +276,7 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
     for mechanism in mechanisms {
         change(&admin, name, mechanism, None).await?;
     }
+
     output::say(&format!("deleted user `{name}`"))?;
     // A cluster without ACLs or tokens refuses these requests.
     let principal = client::admin::Principal {
@@ -283,6 +292,7 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
         let name = word(name);
         note!("warning: the name still has {count}; run `mainstem acl delete {name}`");
     }
+
     let tokens = admin
         .describe_tokens(Some(std::slice::from_ref(&principal)))
         .await

@@ -135,6 +135,7 @@ fn split(line: &str) -> (Vec<&str>, Option<char>) {
             _ => {}
         }
     }
+
     words.push(&line[start..]);
     (words, quote)
 }

@@ -93,6 +93,7 @@ pub(super) fn indirect_settings(variables: &mut Variables) -> Result<Properties,
     for (name, key) in ALIASES {
         settings.extend(variables.take(name).map(|value| (key.to_owned(), value)));
     }
+
     for (name, key) in COMMANDS {
         let Some(command) = variables.take(name) else {
             continue;
@@ -107,6 +108,7 @@ pub(super) fn indirect_settings(variables: &mut Variables) -> Result<Properties,
         if !output.status.success() {
             return Err(failed(output.status.to_string()));
         }
+
         settings.insert(
             key.to_owned(),
             String::from_utf8_lossy(&output.stdout).trim().to_owned(),
@@ -232,6 +234,7 @@ pub(super) fn add_sasl(
                 MECHANISMS,
             )
         };
+
         let users: Vec<&User> = clients.iter().chain(own).collect();
         if let Some(user) = users.iter().find(|user| user.password == DEFAULT_PASSWORD) {
             variables.warn(format!(
@@ -239,10 +242,12 @@ pub(super) fn add_sasl(
                 user.name
             ));
         }
+
         let own_mechanisms = listener_key(listener, MECHANISMS);
         if let Some(mechanisms) = settings.get(mechanisms).cloned() {
             set_default(settings, &own_mechanisms, &mechanisms);
         }
+
         for mechanism in
             Vec::from_iter(listeners::list(settings, &own_mechanisms).map(str::to_owned))
         {
@@ -275,6 +280,7 @@ fn client_users(variables: &mut Variables) -> Result<Vec<User>, Failure> {
             .map(str::to_owned)
             .collect())
     };
+
     let names = list("KAFKA_CLIENT_USERS", "user")?;
     let passwords = list("KAFKA_CLIENT_PASSWORDS", DEFAULT_PASSWORD)?;
     if names.len() != passwords.len() {
@@ -285,6 +291,7 @@ fn client_users(variables: &mut Variables) -> Result<Vec<User>, Failure> {
         );
         return Err(Failure::new(Exit::Usage, what).next_step("give each user one password"));
     }
+
     Ok(names
         .into_iter()
         .zip(passwords)
@@ -311,12 +318,14 @@ fn login_module(mechanism: &str, own: Option<&User>, users: &[&User]) -> Option<
         )
     };
     let mut options = String::new();
+
     if let Some(own) = own {
         options.extend([
             option("username", &own.name),
             option("password", &own.password),
         ]);
     }
+
     let class = match mechanism {
         "PLAIN" => {
             options.extend(

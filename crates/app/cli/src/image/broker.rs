@@ -47,6 +47,7 @@ pub(crate) fn settings(
             "KAFKA_CREATE_TOPICS has no effect; run `kafka-topics --create` instead".to_owned(),
         );
     }
+
     let mut settings = file;
     let indirect = if is_bitnami {
         bitnami::indirect_settings(variables)?
@@ -59,6 +60,7 @@ pub(crate) fn settings(
     if !settings.contains_key("log.dir") {
         set_default(&mut settings, "log.dirs", storage::data_folder());
     }
+
     zookeeper::replace_values(variables, &mut settings);
     if !has_data(&settings) {
         zookeeper::check_alone(variables, &settings, is_bitnami)?;
@@ -69,15 +71,18 @@ pub(crate) fn settings(
             ));
         }
     }
+
     listeners::complete(&mut settings, is_bitnami);
     let mut cluster = NewCluster::of(variables, &settings)?;
     if let Some(controllers) = &cluster.controllers {
         listeners::advertise_controller(&mut settings, controllers);
     }
+
     if is_bitnami {
         bitnami::add_tls(variables, &folder, &mut settings)?;
         cluster.credentials = bitnami::add_sasl(variables, &folder, &mut settings)?;
     }
+
     if fs::read_dir(INIT_SCRIPTS).is_ok_and(|mut scripts| scripts.next().is_some()) {
         variables.warn(format!(
             "the scripts in {INIT_SCRIPTS} are not run; run them in a container of their own"

@@ -15,11 +15,13 @@ pub(super) fn complete(settings: &mut Properties, is_bitnami: bool) {
     });
     replace_host_and_port(settings);
     derive_from_advertised(settings, is_bitnami);
+
     let names = names(settings);
     let has = |name: &str| names.iter().any(|own| own == name);
     if has(CONTROLLER) && !settings.contains_key("zookeeper.connect") {
         set_default(settings, CONTROLLER_NAMES, CONTROLLER);
     }
+
     // The default of Confluent's image for development.
     if has("PLAINTEXT_HOST") {
         set_default(
@@ -28,6 +30,7 @@ pub(super) fn complete(settings: &mut Properties, is_bitnami: bool) {
             "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
         );
     }
+
     // Bitnami's name for it.
     if has("INTERNAL")
         && !has("PLAINTEXT")
@@ -35,6 +38,7 @@ pub(super) fn complete(settings: &mut Properties, is_bitnami: bool) {
     {
         set_default(settings, INTER_BROKER_NAME, "INTERNAL");
     }
+
     add_controller_listener(settings);
     restore_names_in_keys(settings, &names);
 }
@@ -139,11 +143,13 @@ fn add_controller_listener(settings: &mut Properties) {
     let Some(own) = voters.0.iter().find(|voter| voter.id.0.to_string() == id) else {
         return;
     };
+
     let map = protocol_map(settings);
     let is_plaintext = map.get(&inter_broker_name(settings)) == Some(SecurityProtocol::Plaintext);
     if voters.0.len() == 1 || settings.contains_key(CONTROLLER_NAMES) || !is_plaintext {
         return;
     }
+
     let others = settings
         .get("listeners")
         .map_or("PLAINTEXT://:9092", String::as_str);
@@ -152,6 +158,7 @@ fn add_controller_listener(settings: &mut Properties) {
         format!("{others},{CONTROLLER}://:{}", own.port),
     );
     set_default(settings, CONTROLLER_NAMES, CONTROLLER);
+
     if map.get(CONTROLLER).is_none() {
         let others = map.to_text().unwrap_or_default();
         settings.insert(

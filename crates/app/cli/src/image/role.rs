@@ -24,6 +24,7 @@ impl Role {
                 |_| Failure::new(Exit::Usage, format!("{VARIABLE} is `{name}`")).next_step(choose);
             return Self::from_str(name.trim(), true).map_err(unknown);
         }
+
         if variables.get("MAINSTEM_ADVERTISE").is_some() {
             return Ok(Self::Platform);
         }
@@ -32,10 +33,12 @@ impl Role {
             .iter()
             .filter_map(|role| Some((*role, role.evidence(variables)?)))
             .collect();
+
         // A stray variable of another role does not count beside one that says where the brokers are.
         if found.iter().any(|(_, name)| is_decisive(name)) {
             found.retain(|(_, name)| is_decisive(name));
         }
+
         match &found[..] {
             [] if has_broker_file => Ok(Self::Broker),
             [] => Self::without_settings(variables),
@@ -57,12 +60,14 @@ impl Role {
             let what = "these variables are for ZooKeeper, which Mainstem does not need";
             return Err(Failure::new(Exit::Usage, what).next_step("remove this container"));
         }
+
         if has(&["KAFKA_REST_BOOTSTRAP_SERVERS"]) {
             let what =
                 "these variables are for Confluent's REST Proxy, which Mainstem does not have";
             return Err(Failure::new(Exit::Usage, what)
                 .next_step("keep Confluent's image for this container"));
         }
+
         Ok(if has(&["ALLOW_PLAINTEXT_LISTENER", "CLUSTER_ID"]) {
             Self::Broker
         } else {

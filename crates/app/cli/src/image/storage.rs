@@ -106,6 +106,7 @@ impl NewCluster {
             .id
             .or_else(|| has_others.then(|| SHARED_CLUSTER_ID.to_owned()));
         let joins = !has_others && config.other_controllers(broker::is_this_machine).is_some();
+
         // A server that will refuse its settings or its folders says so itself, and nothing is written for it.
         let is_refused = broker::missing_feature(config).is_some()
             || broker::check_empty_folders(config).is_err()
@@ -113,11 +114,13 @@ impl NewCluster {
         if is_refused || (!joins && self.controllers.is_none() && self.credentials.is_empty()) {
             return Ok(id);
         }
+
         if joins {
             note!(
                 "warning: this controller waits for a running cluster; the controllers of a new one need KAFKA_INITIAL_CONTROLLERS"
             );
         }
+
         let id = id.unwrap_or_else(|| storage::DirectoryId::random().to_string());
         let mut options = vec![format!("--cluster-id={}", id.trim())];
         options.extend(
@@ -130,6 +133,7 @@ impl NewCluster {
             None if voters == 0 => options.push("--no-initial-controllers".to_owned()),
             None => {}
         }
+
         let why = match run_format(&config.properties, &options) {
             Ok(output) if output.status.success() => return Ok(Some(id)),
             Ok(output) => String::from_utf8_lossy(&output.stderr).into_owned(),

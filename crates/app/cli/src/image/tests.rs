@@ -174,6 +174,7 @@ fn no_variable_is_dropped_silently() {
             "{warnings}"
         );
     }
+
     let (_, warnings) = translate("KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3").unwrap();
     assert!(warnings.contains("`num.partitions` is set twice"));
 }

@@ -140,6 +140,7 @@ impl Variables {
                 (true, _) => names.push(format!("{name} (except for JAAS)")),
             }
         }
+
         if !names.is_empty() {
             self.warnings.push(format!(
                 "variables without effect here: {}",

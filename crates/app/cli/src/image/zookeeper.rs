@@ -40,12 +40,14 @@ pub(super) fn check_alone(
     if !has("zookeeper.connect") || has("process.roles") || has("controller.quorum.voters") {
         return Ok(());
     }
+
     let Some(sign) = sign_of_others(settings, is_bitnami) else {
         variables.warn(format!(
             "without ZooKeeper, this broker is a cluster by itself; if there are others, {ADD_VOTERS}"
         ));
         return Ok(());
     };
+
     let what = format!(
         "this seems to be one of several brokers that find each other through ZooKeeper, because {sign}"
     );

@@ -84,6 +84,7 @@ fn string(text: &str) -> String {
     if is_plain {
         return text.to_owned();
     }
+
     let mut quoted = String::from("\"");
     for c in text.chars() {
         match c {

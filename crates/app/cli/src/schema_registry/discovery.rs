@@ -58,6 +58,7 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
         let candidate = announced.unwrap_or_else(|| candidate.to_owned());
         Ok((cluster_id_of(&candidate).await == Some(id)).then_some(candidate))
     };
+
     let run = || {
         let runtime = crate::runtime::current_thread()?;
         let found = runtime.block_on(search());
@@ -94,6 +95,7 @@ pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
                 connection.request(&request).await.ok()?.groups.pop()
             });
         }
+
         let group = loop {
             match responses.join_next().await? {
                 Ok(Some(group)) if group.protocol_type == "sr" && !group.members.is_empty() => {
@@ -102,6 +104,7 @@ pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
                 _ => {}
             }
         };
+
         let urls: Vec<String> = group
             .members
             .iter()

@@ -119,12 +119,14 @@ fn an_address_that_is_no_broker_says_why() {
             );
         }
     }
+
     let dev = Dev::ephemeral();
     dev.run("topic list -X security.protocol=SSL")
         .failed(3, &[&dev.kafka, "TLS"]);
     let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
     dev.run(&format!("topic list {sasl}"))
         .failed(3, &[&dev.kafka, "does not ask for SASL"]);
+
     // Where one of several works, that is enough.
     run("topic list", &format!("{},{}", nowhere(), dev.kafka)).ok();
     let one = nowhere();
@@ -164,6 +166,7 @@ fn a_wrong_advertised_address_is_named() {
             "{} answered, and says that a broker is at {advertised}",
             server.address
         );
+
         for line in [
             "group list",
             "topic describe t",
@@ -180,6 +183,7 @@ fn a_wrong_advertised_address_is_named() {
                 begun.elapsed()
             );
         }
+
         // What needs no broker in particular works.
         run("topic list", &server.address).ok();
     }
@@ -193,6 +197,7 @@ fn a_script_can_tell_failures_apart() {
         ..Broker::default()
     };
     let short = "-X default.api.timeout.ms=200";
+
     for (code, line, exit) in [
         (ErrorCode::TOPIC_AUTHORIZATION_FAILED, "topic create t", 4),
         (ErrorCode::TOPIC_AUTHORIZATION_FAILED, "topic describe t", 4),
@@ -216,6 +221,7 @@ fn a_script_can_tell_failures_apart() {
         let ran = run(line, &refusing(code).start());
         ran.failed(exit, &["error: "]);
     }
+
     let hidden = Broker {
         fetch_error: Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         ..Broker::default()
@@ -232,6 +238,7 @@ fn broken_records_are_shown_and_passed_over() {
         .nonsense(2)
         .batch(&["e"]);
     let address = broker.start();
+
     for (form, expected) in [
         ("value", "a\nb\nd\ne\n"),
         ("json", "\"offset\":6"),
@@ -253,6 +260,7 @@ fn broken_records_are_shown_and_passed_over() {
             "{form}: {ran:?}"
         );
     }
+
     // Where not even the length can be read, nothing behind it is found.
     let lost = Broker::default()
         .batch(&["a"])
@@ -266,6 +274,7 @@ fn broken_records_are_shown_and_passed_over() {
         "{}",
         ran.errors
     );
+
     let last = ran.errors.lines().last().unwrap();
     assert!(
         last.contains("t-0 cannot be read from offset 1 on"),
@@ -300,6 +309,7 @@ fn an_interrupted_consume_has_written_whole_records_and_says_how_far_it_came() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
     dev.run_with("produce t", b"a\nb\nc\n").ok();
+
     // To follow has no end of its own; with a count the end was not reached.
     for (line, signal, code) in [
         ("consume t", Signal::INT, 0),
@@ -331,6 +341,7 @@ fn an_interrupted_produce_has_delivered_what_it_read() {
     };
     let mut child = spawn(&dev, "produce t");
     let mut input = child.stdin.take().unwrap();
+
     // The second line has no end yet, so it is no record.
     input.write_all(b"whole\nha").unwrap();
     while end(&dev) == Some(0) {}
@@ -340,12 +351,14 @@ fn an_interrupted_produce_has_delivered_what_it_read() {
         errors(&mut child),
         "stopped after 1 record, all delivered\n"
     );
+
     // These wait for others, however many of them were read before the signal.
     let mut child = spawn(&dev, "produce t -X linger.ms=60000");
     let mut input = child.stdin.take().unwrap();
     for _ in 0..20_000 {
         input.write_all(b"line\n").unwrap();
     }
+
     send(Signal::TERM, &child);
     assert_eq!(wait(&mut child).code(), Some(143));
     let told = errors(&mut child);
@@ -366,10 +379,12 @@ fn an_interrupted_console_producer_has_sent_what_waits_for_others() {
     for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
         let mut child = spawn(&dev, "kafka-console-producer --topic t --timeout 60000");
         let mut input = child.stdin.take().unwrap();
+
         // More than a pipe holds, so some lines were read before the signal.
         for _ in 0..20_000 {
             input.write_all(b"line\n").unwrap();
         }
+
         send(signal, &child);
         assert_eq!(
             wait(&mut child).code(),
@@ -377,11 +392,13 @@ fn an_interrupted_console_producer_has_sent_what_waits_for_others() {
             "{}",
             errors(&mut child)
         );
+
         let count =
             dev.run("topic describe t -o json").json()["partitions"][0]["end_offset"].as_i64();
         assert!(count > Some(sent), "{count:?}");
         sent = count.unwrap();
     }
+
     assert_eq!(
         dev.run("consume t -e").text(),
         "line\n".repeat(sent as usize)
@@ -403,6 +420,7 @@ fn an_interrupted_verifiable_producer_tells_of_all_that_it_sent() {
         assert_eq!(event().unwrap()["name"], "startup_complete");
         assert_eq!(event().unwrap()["name"], "producer_send_success");
         send(signal, &child);
+
         let rest: Vec<Value> = std::iter::from_fn(event).collect();
         let names: Vec<&str> = rest
             .iter()
@@ -413,6 +431,7 @@ fn an_interrupted_verifiable_producer_tells_of_all_that_it_sent() {
             .filter(|name| **name == "producer_send_success")
             .count();
         assert_eq!(names[names.len() - 2..], ["shutdown_complete", "tool_data"]);
+
         let summary = rest.last().unwrap();
         assert_eq!(
             (&summary["sent"], &summary["acked"]),
@@ -449,6 +468,7 @@ fn a_full_disk_ends_it_with_a_line() {
             .unwrap()
             .wait_with_output()
             .unwrap();
+
         let said = String::from_utf8_lossy(&child.stderr);
         assert_eq!(
             (child.status.code(), said.lines().count()),
@@ -460,6 +480,7 @@ fn a_full_disk_ends_it_with_a_line() {
             "{said}"
         );
     }
+
     // What nobody can read changes no exit code.
     for (line, code) in [
         ("topic describe nope", 5),
@@ -489,6 +510,7 @@ fn what_cannot_be_read_is_named() {
         .failed(2, &["/nonexistent", "No such file"]);
     dev.run(&format!("produce t --file {path}"))
         .failed(2, &[path, "directory"]);
+
     let child = dev
         .command("produce t")
         .stdin(File::open(path).unwrap())
@@ -505,6 +527,7 @@ fn what_cannot_be_read_is_named() {
 fn what_is_longer_than_a_record_may_be_is_not_read_to_its_end() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
+
     // Neither has an end.
     for line in [
         "produce t -l /dev/zero",
@@ -518,6 +541,7 @@ fn what_is_longer_than_a_record_may_be_is_not_read_to_its_end() {
             ],
         );
     }
+
     let failed = dev.run("produce t --file /dev/zero");
     failed.failed(2, &["16777216"]);
     assert_eq!(dev.run("consume t -e").ok(), b"");
@@ -538,6 +562,7 @@ fn a_fifo_without_a_writer_holds_up_nothing() {
             .unwrap()
             .success()
     );
+
     let mut child = spawn(&dev, &format!("produce t --file {first} {fifo}"));
     while dev.run("consume t -e").ok() != b"first\n" {}
     send(Signal::INT, &child);
@@ -580,6 +605,7 @@ fn kafkas_scripts_start_a_server_or_say_what_does() {
     run("zookeeper-server-start config/zookeeper.properties")
         .failed(2, &["no ZooKeeper", "mainstem server FILE"]);
     run("kafka-server-start /nonexistent.properties").failed(2, &["/nonexistent.properties"]);
+
     let folder = tempfile::tempdir().unwrap();
     let mut command = binary();
     command.args([
@@ -592,6 +618,7 @@ fn kafkas_scripts_start_a_server_or_say_what_does() {
         .arg(format!("log.dirs={}", folder.path().display()))
         .args(["--override", "mainstem.admin.listener="]);
     reset_hang_up_for_children();
+
     let mut server = command
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -616,10 +643,12 @@ fn bytes_that_are_no_text_are_records_too() {
     fs::write(&path, &bytes).unwrap();
     dev.run_with("produce t", &bytes).ok();
     dev.run(&format!("produce t -l {}", path.display())).ok();
+
     let mut typed = dev.command("produce t");
     let [key, value] = [&b"\xff"[..], b"\xfe\xfd"].map(OsStr::from_bytes);
     typed.args([OsStr::new("-k"), key, value]);
     finish(typed, b"").ok();
+
     let expected = [&bytes[..], b"\n", &bytes, b"\n", b"\xfe\xfd\n"].concat();
     assert_eq!(dev.run("consume t -e").ok(), expected);
     let json = dev.run("consume t -e -o json").text();
@@ -630,6 +659,7 @@ fn bytes_that_are_no_text_are_records_too() {
             .contains(r#""key_base64":"/w==","value_base64":"/v0=""#),
         "{json}"
     );
+
     // Elsewhere it is a mistake, and no panic.
     let mut typed = dev.command("topic describe");
     typed.arg(OsStr::from_bytes(b"\xff"));
@@ -661,6 +691,7 @@ fn a_closed_pipe_ends_every_list_quietly() {
             line => spawn(&dev, line),
         };
         drop(child.stdout.take());
+
         let code = wait(&mut child).code();
         let said = errors(&mut child);
         assert!(

@@ -128,6 +128,7 @@ fn kafkas_script_works_by_name() {
     let source = write(&at("source.properties"), &source);
     let mut command = binary();
     command.args(["connect-standalone.sh", &worker, &source]);
+
     let mut standalone = command.spawn().unwrap();
     let seen = || (dev.run("consume lines -e").out == b"a\nb\n").then_some(());
     eventually("both lines", seen);
@@ -159,6 +160,7 @@ fn kafkas_script_for_groups_works_by_name() {
     let mut command = binary();
     command.args(["connect-distributed.sh", &alone]);
     finish(command, b"").failed(2, &["group.id"]);
+
     let mut command = binary();
     command.args(["connect-distributed.sh", &group]);
     let mut worker = command.spawn().unwrap();
@@ -187,6 +189,7 @@ fn a_dead_letter_queue_is_replayed_once() {
         dev.connect(&format!("create {sink}")).text(),
         "created out\n"
     );
+
     let replay = |more: &str| dev.run(format!("connect dlq replay letters {more}").trim_end());
     eventually("the letter", || {
         (replay("--dry-run").out == b"would send 1 of letters to lines\n").then_some(())
@@ -196,6 +199,7 @@ fn a_dead_letter_queue_is_replayed_once() {
     assert_eq!(replay("--to fixed").text(), "sent 1 of letters to fixed\n");
     assert_eq!(replay("--to fixed").text(), "letters has no new records\n");
     assert_eq!(dev.run("consume fixed -e").text(), "no JSON\n");
+
     // The connector refuses it again, so a letter more comes.
     assert_eq!(replay("--again").text(), "sent 1 of letters to lines\n");
     eventually("the next letter", || {
@@ -210,6 +214,7 @@ fn the_log_names_what_is_wrong() {
     let at = |name: &str| folder.path().join(name);
     let dev = Dev::ephemeral();
     dev.run_with("produce texts", b"no JSON\n").ok();
+
     let port = testkit::free_port();
     let worker = format!(
         "bootstrap.servers={}\nlisteners=http://127.0.0.1:{port}\nvalue.converter=JsonConverter\nvalue.converter.shcemas.cache.size=10\n",
@@ -220,6 +225,7 @@ fn the_log_names_what_is_wrong() {
     let out = at("out.txt").display().to_string();
     let cut = at("cut.properties").display().to_string();
     let mut files = vec![write(&at("worker.properties"), &worker)];
+
     for (name, text) in [
         ("waits", format!("connector.class=FileStreamSource\ntopic=lines\nfile={missing}")),
         ("fails", format!("connector.class=JdbcSource\nmode=bulk\ntopic.prefix=a\nconnection.url=jdbc:sqlite:{nowhere}")),
@@ -232,6 +238,7 @@ fn the_log_names_what_is_wrong() {
     ] {
         files.push(write(&at(&format!("{name}.properties")), &format!("name={name}\n{text}\n")));
     }
+
     let log = at("log");
     let mut command = binary();
     command
@@ -239,6 +246,7 @@ fn the_log_names_what_is_wrong() {
         .args(&files)
         .env("NO_COLOR", "1");
     command.stderr(fs::File::create(&log).unwrap());
+
     let mut running = command.spawn().unwrap();
     for expected in [
         "did you mean `schemas.cache.size`?",
@@ -254,6 +262,7 @@ fn the_log_names_what_is_wrong() {
                 .then_some(())
         });
     }
+
     let url = format!("http://127.0.0.1:{port}");
     let run = |words: &[&str]| {
         let mut command = binary();
@@ -265,12 +274,14 @@ fn the_log_names_what_is_wrong() {
         status.contains("offset 0 of texts-0: ") && status.contains("JSON"),
         "{status}"
     );
+
     let validated = run(&["validate", &cut]);
     assert!(
         validated.code == Some(2) && validated.errors.contains("did you mean userid?"),
         "{}",
         validated.errors
     );
+
     let preview = run(&["preview", &cut, "-n", "1"]);
     assert!(
         preview.code == Some(0) && preview.errors.contains("did you mean userid?"),
@@ -298,6 +309,7 @@ fn dev_keeps_connectors_with_their_states_and_offsets() {
         ))
         .ok();
     }
+
     for line in ["pause paused", "stop stopped", "delete deleted"] {
         dev.connect(line).ok();
     }
@@ -315,6 +327,7 @@ fn dev_keeps_connectors_with_their_states_and_offsets() {
         } else {
             assert_eq!(dev.stop(rustix::process::Signal::TERM).1, Some(0));
         }
+
         text += "more\n";
         write(&at("in.txt"), &text);
         dev = Dev::in_folder(data.path());

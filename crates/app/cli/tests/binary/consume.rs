@@ -54,6 +54,7 @@ fn a_file_survives_a_kill_in_the_middle() {
         .unwrap();
     let mut input = producing.stdin.take().unwrap();
     input.write_all(first).unwrap();
+
     let written = |dev: &Dev| {
         dev.run("topic describe t -o json").json()["partitions"][0]["end_offset"].as_i64()
     };
@@ -89,6 +90,7 @@ fn begins_where_it_is_told() {
     let ten: String = (0..10).map(|n| format!("v{n}\n")).collect();
     dev.run_with("produce t -p 0", ten.as_bytes()).ok();
     dev.run("produce t -p 1 other").ok();
+
     let time_of_last = {
         let last = dev.run("consume t -e -p 0 --offset -1 -o json").json();
         last["timestamp"].as_i64().unwrap()
@@ -114,6 +116,7 @@ fn begins_where_it_is_told() {
             "{arguments}"
         );
     }
+
     dev.run("consume t -p 0 --offset 11 -e")
         .failed(2, &["offset 11 of t-0 is outside 0 to 10"]);
     dev.run("consume t -p 2 -e").failed(5, &["0 to 1, not 2"]);
@@ -126,6 +129,7 @@ fn json_has_everything() {
     dev.run("topic create t").ok();
     dev.run_with("produce t -K : -H a=b -H a=c", b"k:v\nno key\n\xff:\xfe\n")
         .ok();
+
     let text = dev.run("consume t -e -o json").text();
     let records: Vec<Value> = text
         .lines()
@@ -208,6 +212,7 @@ fn a_reader_that_goes_ends_it_while_nothing_comes() {
         .read_line(&mut line)
         .unwrap();
     assert_eq!(line, "only\n");
+
     let ended = wait(&mut child);
     assert!(ended.success(), "{ended:?}");
 }
@@ -230,6 +235,7 @@ fn a_record_that_is_too_large_is_refused_by_name() {
         );
         assert_eq!(dev.run("consume t -e -o -1").ok(), b"first\n");
     }
+
     // Compressed it is small, and nobody knows before.
     dev.run_with("produce t -z lz4", &lines).ok();
 }
@@ -253,6 +259,7 @@ fn formats_of_kcat_and_rpk() {
             "{format}"
         );
     }
+
     let year = dev.run("consume t -e -n 1 -f %d{strftime[%Y]}").text();
     assert!(year.len() == 4 && year.starts_with("20"), "{year}");
     assert_eq!(dev.run("consume t -e -Z -K =").text(), "k=v\nfixed=NULL\n");
@@ -269,6 +276,7 @@ fn stops_where_it_is_told() {
     dev.run("topic create t --partitions 2").ok();
     let ten: String = (0..10).map(|n| format!("v{n}\n")).collect();
     dev.run_with("produce t -p 0", ten.as_bytes()).ok();
+
     let time_of_last = dev.run("consume t -e -p 0 -o -1 -o json").json()["timestamp"]
         .as_i64()
         .unwrap();
@@ -292,6 +300,7 @@ fn stops_where_it_is_told() {
             "{arguments}"
         );
     }
+
     // The other partition has not come as far, and is not waited for.
     assert_eq!(dev.run("consume t -o :2 -n 2").text(), from_to(0, 2));
 }
@@ -313,12 +322,14 @@ fn json_goes_round() {
         dev.run(&format!("topic create {topic} --partitions 3"))
             .ok();
     }
+
     dev.run_with(
         "produce a -K : -H a=b -H c=",
         b"k:v\nno key\n\xff:\xfe\nx:\"q\\\"\n",
     )
     .ok();
     dev.run_with("produce a -Z -k gone", b"\n").ok();
+
     let without_topic = |text: String| {
         let mut lines: Vec<String> = text
             .lines()
@@ -330,6 +341,7 @@ fn json_goes_round() {
         lines.sort();
         lines
     };
+
     let first = dev.run("consume a -e -o json").text();
     dev.run_with("produce b --json", first.as_bytes()).ok();
     let second = dev.run("consume b -e -o json").text();
@@ -337,6 +349,7 @@ fn json_goes_round() {
     assert_eq!(without_topic(first), without_topic(second));
     dev.run_with("produce b --json", b"{\"value\":1}\n\nnonsense\n")
         .failed(2, &["line 3", "JSON"]);
+
     // What stood before the mistake is there.
     let values = dev.run("consume b -e -f %v;").ok();
     assert_eq!(
@@ -354,6 +367,7 @@ fn whole_files_other_delimiters_and_formats_are_produced() {
     let two = folder.path().join("two");
     std::fs::write(&one, b"a\nb\n").unwrap();
     std::fs::write(&two, b"k1=v1;k2=v2").unwrap();
+
     let one = one.to_str().unwrap();
     let two = two.to_str().unwrap();
     dev.run("topic create t").ok();

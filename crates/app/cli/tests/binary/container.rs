@@ -25,6 +25,7 @@ impl Server {
             .envs(variables)
             .env("MAINSTEM_LOG", "error")
             .stdout(Stdio::piped());
+
         let mut server = Self {
             child: command.spawn().unwrap(),
             ready_line: String::new(),
@@ -61,6 +62,7 @@ fn the_users_of_bitnamis_image_log_in_also_after_a_restart() {
          KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=one,t\"w=o KAFKA_MAINSTEM_ADMIN_LISTENER=",
         folder.path().display()
     );
+
     for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
         let _broker = Server::start("container", &variables, "Kafka Server started");
         let produce = |user: &str, password: &str| {
@@ -84,6 +86,7 @@ fn each_of_confluents_images_is_replaced() {
          KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0 KAFKA_MAINSTEM_ADMIN_LISTENER="
     );
     let _broker = Server::start("container", &variables, "[KafkaServer id=1] started");
+
     for (prefix, variables, client) in [
         (
             "SCHEMA_REGISTRY",
@@ -143,6 +146,7 @@ fn a_new_controller_joins_a_dynamic_quorum() {
         );
         Server::start("container", &variables, "Kafka Server started")
     };
+
     let _first = start(
         1,
         &first,

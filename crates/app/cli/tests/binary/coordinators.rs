@@ -50,6 +50,7 @@ fn decoded(dev: &Dev, topic: &str) -> Vec<Value> {
             .unwrap()
             .starts_with(&format!("{topic}-"))
     };
+
     let segments = folders
         .filter(|folder| is_of_topic(folder))
         .map(|folder| folder.join("00000000000000000000.log"));
@@ -97,6 +98,7 @@ fn an_open_transaction_is_shown_and_aborted() {
             ..Default::default()
         };
         config.transaction_timeout = std::time::Duration::from_secs(600);
+
         let producer = Producer::new(&cluster, config)
             .init_transactions()
             .await
@@ -165,6 +167,7 @@ fn a_hanging_transaction_is_found_and_aborted() {
         "configs",
         &format!("--alter --entity-type brokers --entity-default {no_verification}"),
     );
+
     let builder = BatchBuilder::new(Compression::None)
         .producer(ProducerId(77), ProducerEpoch(0), 0)
         .transactional();
@@ -175,17 +178,20 @@ fn a_hanging_transaction_is_found_and_aborted() {
     };
     let mut request = produce_request("t", 0, batch_of(builder, &[record]));
     request.transactional_id = Some(text("lost"));
+
     let mut wire = Wire::to(dev.kafka.parse().unwrap());
     eventually("the record is written", || {
         (wire.ask(WITH_VERIFICATION, &request).responses[0].partition_responses[0].error_code == 0)
             .then_some(())
     });
+
     let hanging = dev.run("txn find-hanging -o json").json();
     assert_eq!(
         (&hanging[0]["producer_id"], &hanging[0]["start_offset"]),
         (&json!(77), &json!(0))
     );
     assert!(tool(&dev, "transactions", "find-hanging --topic t").contains("77"));
+
     let command = "txn abort --partition t:0 --start-offset 0";
     assert!(findings(&dev).contains(command), "{}", findings(&dev));
     dev.run(command).ok();
@@ -321,6 +327,7 @@ fn a_streams_group_shows_its_tasks() {
         process_id: Some(text("p")),
         ..Default::default()
     };
+
     let mut wire = Wire::to(dev.kafka.parse().unwrap());
     wire.find_coordinator("app");
     let described = eventually("the member has its task", || {
@@ -386,6 +393,7 @@ fn markers_and_aborted_records_are_not_counted() {
                 .init_transactions()
                 .await
                 .unwrap();
+
             for commits in [true, false, true] {
                 let transaction = producer.begin().await.unwrap();
                 let record = Record {
@@ -400,6 +408,7 @@ fn markers_and_aborted_records_are_not_counted() {
                     .wait()
                     .await
                     .unwrap();
+
                 let ended = if commits {
                     transaction.commit().await
                 } else {
@@ -408,6 +417,7 @@ fn markers_and_aborted_records_are_not_counted() {
                 ended.unwrap();
             }
         });
+
     let partition = eventually("the last marker", || {
         Some(dev.run("topic describe t -o json").json()["partitions"][0].take())
             .filter(|it| it["end_offset"] == 6)
@@ -416,6 +426,7 @@ fn markers_and_aborted_records_are_not_counted() {
         (&partition["records"], &partition["records_estimated"]),
         (&json!(2), &json!(false))
     );
+
     for (offset, lag) in [(0, 2), (1, 1), (5, 0)] {
         tool(
             &dev,

@@ -205,16 +205,19 @@ fn damage_after_a_kill_is_refused_with_file_and_byte() {
     let dev = Dev::in_folder(folder.path());
     let mut wire = Wire::to(address(&dev));
     wire.create("first", 1);
+
     let log = folder
         .path()
         .join("__cluster_metadata-0/00000000000000000000.log");
     let before_last = fs::metadata(&log).unwrap().len();
     wire.create("last", 1);
     dev.kill();
+
     let whole = fs::read(&log).unwrap();
     let mut damaged = whole.clone();
     *damaged.last_mut().unwrap() ^= 1;
     fs::write(&log, &damaged).unwrap();
+
     let mut again = binary();
     again
         .args([
@@ -226,6 +229,7 @@ fn damage_after_a_kill_is_refused_with_file_and_byte() {
             "--data-dir",
         ])
         .arg(folder.path());
+
     let refused = finish(again, b"");
     let index = format!("{} is damaged at byte {before_last}", log.display());
     assert!(
@@ -235,6 +239,7 @@ fn damage_after_a_kill_is_refused_with_file_and_byte() {
     );
     assert_eq!(fs::read(&log).unwrap(), damaged);
     fs::write(&log, &whole).unwrap();
+
     let dev = Dev::in_folder(folder.path());
     assert_eq!(Wire::to(address(&dev)).read("last", 0, 0), []);
     dev.kill();
@@ -247,6 +252,7 @@ fn compaction_survives_kills() {
     let folder = tempfile::tempdir().unwrap();
     let mut dev = Dev::in_folder(folder.path());
     dev.run("config set broker 1 log.cleaner.backoff.ms=1").ok();
+
     let settings = [
         ("cleanup.policy", "compact"),
         ("internal.segment.bytes", "5000"),
@@ -254,6 +260,7 @@ fn compaction_survives_kills() {
         ("file.delete.delay.ms", "0"),
     ];
     Wire::to(address(&dev)).create_with("t", 1, &settings);
+
     let mut last = vec![-1; KEYS];
     for _ in 0..5 {
         let mut wire = Wire::to(address(&dev));
@@ -274,6 +281,7 @@ fn compaction_survives_kills() {
             assert_eq!(answer.error_code, 0);
             last[key] = answer.base_offset;
         }
+
         dev = dev.kill_and_restart();
         let offsets: Vec<_> = dev
             .run("consume t -e -f %o\\n")
@@ -281,6 +289,7 @@ fn compaction_survives_kills() {
             .lines()
             .map(str::to_owned)
             .collect();
+
         for offset in &last {
             assert!(
                 offsets.contains(&offset.to_string()),
@@ -288,6 +297,7 @@ fn compaction_survives_kills() {
             );
         }
     }
+
     eventually("the log is short", || {
         (dev.run("consume t -e -f %o\\n").text().lines().count() <= 2 * KEYS + 30).then_some(())
     });

@@ -249,6 +249,7 @@ fn a_server_without_a_log_directory_ends() {
     node.run("topic create t --config mainstem.durability=flush")
         .ok();
     std::fs::remove_dir_all(folder.path().join("t-0")).unwrap();
+
     // It cannot be made durable, so the only directory goes offline.
     let produced = node
         .command("produce t x")
@@ -276,6 +277,7 @@ fn a_busy_port_that_was_asked_for_is_an_error() {
         "--console-port",
         "--postgres-port",
     ];
+
     for option in options {
         let mut command = binary();
         command.args(["dev", "--ephemeral", option, &port]);

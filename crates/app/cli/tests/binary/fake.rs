@@ -164,6 +164,7 @@ impl Broker {
             },
             ..Default::default()
         };
+
         let broker = MetadataResponseBroker {
             node_id: 1,
             host: address.ip().to_string().as_str().into(),
@@ -230,6 +231,7 @@ fn offer() -> ApiVersionsResponse {
         (ApiKey::Fetch, 12),
         (ApiKey::CreateTopics, 5),
     ];
+
     let api = |(key, max_version): (ApiKey, i16)| ApiVersion {
         api_key: key as i16,
         min_version: 0,

@@ -56,11 +56,13 @@ fn a_group_shows_its_lag() {
     dev.run("group describe readers")
         .failed(5, &["readers", "group list"]);
     commit(&dev, "readers", "t", 3);
+
     let list = dev.run("group list -o json").json();
     assert_eq!(
         (list[0]["group"].as_str(), list[0]["state"].as_str()),
         (Some("readers"), Some("Empty"))
     );
+
     let described = dev.run("group describe readers -o json").json();
     let row = &described["partitions"][0];
     assert_eq!(
@@ -71,10 +73,12 @@ fn a_group_shows_its_lag() {
         ),
         (Some(3), Some(5), Some(2))
     );
+
     let table = dev.run("group describe readers").text();
     let row: Vec<&str> = table.lines().last().unwrap().split_whitespace().collect();
     assert_eq!(row[..5], ["t", "0", "3", "5", "2"]);
     dev.run("topic delete t").ok();
+
     // The offsets of a deleted topic go with it, or stay without an end; either way the group can be shown.
     dev.run("group describe readers").ok();
 }
@@ -93,6 +97,7 @@ fn a_group_reads_on_where_it_was() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
     dev.run_with("produce t", b"a\nb\nc\nd\n").ok();
+
     // All four are in one batch: what was not shown is not committed.
     assert_eq!(dev.run("consume t -g g -n 3").text(), "a\nb\nc\n");
     assert_eq!(committed(&dev, "g"), 3);
@@ -105,6 +110,7 @@ fn a_group_reads_on_where_it_was() {
         "e\n"
     );
     assert_eq!(committed(&dev, "g"), 5);
+
     // Without a group nothing is committed, and a group of its own begins where it is told.
     assert_eq!(dev.run("consume t -e -n 1").text(), "a\n");
     assert_eq!(committed(&dev, "g"), 5);
@@ -128,11 +134,13 @@ fn a_group_reads_on_where_it_was() {
         .then(|| assigned(dev.run("group describe late -o json").json()))
         .filter(|is_assigned| *is_assigned)
     });
+
     let shown = dev.run("group describe late").text();
     assert!(
         shown.contains("Stable") && shown.contains("mainstem-cli"),
         "{shown}"
     );
+
     let mut lines = BufReader::new(late.stdout.take().unwrap()).lines();
     // It may look for the end only after this is written, so more is written until it sees some.
     let seen = std::thread::scope(|scope| {
@@ -162,6 +170,7 @@ fn a_member_that_stops_names_only_its_own_partitions() {
     for partition in ["0", "1"] {
         dev.run(&format!("produce t -p {partition} a b")).ok();
     }
+
     let start = || {
         dev.command("consume t -g g")
             .stdout(Stdio::piped())
@@ -169,10 +178,12 @@ fn a_member_that_stops_names_only_its_own_partitions() {
             .spawn()
             .unwrap()
     };
+
     let mut first = start();
     // It has both partitions, and reads both.
     let mut lines = BufReader::new(first.stdout.take().unwrap()).lines();
     assert!(lines.by_ref().take(4).all(|line| line.is_ok()));
+
     let mut second = start();
     eventually("a partition for each member", || {
         let group = dev.run("group describe g -o json").json();
@@ -185,10 +196,12 @@ fn a_member_that_stops_names_only_its_own_partitions() {
         (members.len() == 2 && group["state"] == "Stable" && members.iter().all(has_one))
             .then_some(())
     });
+
     // A new record in each partition shows that the first member has begun to read its one.
     for partition in ["0", "1"] {
         dev.run(&format!("produce t -p {partition} c")).ok();
     }
+
     assert_eq!(lines.next().unwrap().unwrap(), "c");
     send(Signal::INT, &first);
     assert_eq!(wait(&mut first).code(), Some(0));

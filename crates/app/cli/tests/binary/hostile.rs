@@ -50,10 +50,12 @@ fn a_pipe_gets_names_that_other_commands_find() {
             "{group:?} is not in {names:?}"
         );
     }
+
     let mut delete = dev.command("group delete");
     delete.args(names.lines());
     finish(delete, b"").ok();
     assert_eq!(dev.run("group list -o name").text(), "");
+
     // A newline would make two names of one, and the second may be that of another group.
     let mut reset = dev.command("group reset --topic t --to-earliest --execute");
     reset.arg("a\nb");
@@ -76,16 +78,19 @@ fn what_the_doctor_advises_can_be_copied() {
         else {
             continue;
         };
+
         let mut bash = Command::new("bash");
         bash.args([
             "-c",
             &format!("mainstem() {{ printf '%s' \"$3\"; }}; {command}"),
         ])
         .current_dir(&folder);
+
         let named = String::from_utf8(finish(bash, b"").ok()).unwrap();
         assert!(GROUPS.contains(&named.as_str()), "{command}: {named}");
         copied += 1;
     }
+
     assert_eq!(copied, GROUPS.len(), "{found}");
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
 }
@@ -97,6 +102,7 @@ fn a_completed_name_runs_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let mut script = binary();
     script.args(["completion", "bash"]);
+
     let script = finish(script, b"").text();
     let test = r#"
         eval "$1"
@@ -106,12 +112,14 @@ fn a_completed_name_runs_nothing() {
         "$function" mainstem "$2" describe
         eval "printf '%s|' ${COMPREPLY[*]}"
     "#;
+
     let path = Path::new(env!("CARGO_BIN_EXE_mainstem")).parent().unwrap();
     let path = format!(
         "{}:{}",
         path.display(),
         std::env::var("PATH").unwrap_or_default()
     );
+
     for (typed, expected) in [
         ("pay", "payments;touch PWN|"),
         ("bil", "billing$(touch PWN)|"),

@@ -15,6 +15,7 @@ fn respond_once(listener: &TcpListener, config: ServerConfig, json: &str) -> io:
     let mut stream = BufReader::new(StreamOwned::new(connection, listener.accept()?.0));
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") && stream.read_line(&mut head)? > 0 {}
+
     let length = head
         .lines()
         .find_map(|line| line.strip_prefix("Content-Length: "));
@@ -46,6 +47,7 @@ fn run(words: &[&str], json: &'static str, is_trusted: bool) -> (CommandOutput, 
         },
     )
     .unwrap();
+
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
     let config =
         ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
@@ -66,6 +68,7 @@ fn run(words: &[&str], json: &'static str, is_trusted: bool) -> (CommandOutput, 
     command
         .env("SSL_CERT_FILE", roots.path())
         .env_remove("SSL_CERT_DIR");
+
     let output = finish(command, b"");
     // Ends the server's wait if the command never connected.
     drop(std::net::TcpStream::connect(address));

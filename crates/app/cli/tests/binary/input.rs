@@ -57,6 +57,7 @@ fn a_mistake_names_its_line_and_what_was_sent_before() {
         );
         assert_eq!(dev.run("consume t -e").ok().len(), before + 4, "{line}");
     }
+
     dev.run_with("produce t -f %p:%v\\n", b"1:a\n9:b\n").failed(
         5,
         &["sent 1 record, but record 2: topic `t` has partitions 0 to 1, not 9"],
@@ -94,6 +95,7 @@ fn text_from_windows_is_read() {
         produced.errors
     );
     assert_eq!(dev.run("consume t -e -K =").text(), "k1=v1\r\nk2=v2\r\n");
+
     // The advice works, and without such line ends there is no warning.
     for (arguments, input) in [
         (r"-D \r\n", &b"\xef\xbb\xbfk3:v3\r\nk4:v4\r\n"[..]),
@@ -114,6 +116,7 @@ fn text_from_windows_is_read() {
             "{arguments}"
         );
     }
+
     // These bytes are not text.
     dev.run_with("produce t -p 0", b"\xef\xbb\xbf\xff\n").ok();
     assert_eq!(
@@ -128,6 +131,7 @@ fn a_large_file_names_the_settings_that_help() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("large");
     std::fs::write(&path, vec![b'x'; 20_000_000]).unwrap();
+
     let line = format!("produce t --file {}", path.display());
     dev.run(&line).failed(
         2,

@@ -28,6 +28,7 @@ impl Local {
         BufReader::new(child.stdout.take().unwrap())
             .read_line(&mut line)
             .unwrap();
+
         let Ok(mut ready) = serde_json::from_str::<Value>(&line) else {
             let mut errors = String::new();
             child
@@ -38,6 +39,7 @@ impl Local {
                 .unwrap();
             panic!("the cluster did not start: {errors}");
         };
+
         let Value::Array(nodes) = ready["nodes"].take() else {
             panic!("{line}")
         };
@@ -173,6 +175,7 @@ fn a_local_cluster_needs_a_number_and_a_folder_that_fit() {
         finish(local(&new, &["-n", count]), b"").failed(2, &[says, "use -n"]);
         assert!(!new.exists(), "{count}");
     }
+
     let file = folder.path().join("meta.properties");
     fs::write(&file, "node.id=1\n").unwrap();
     finish(local(folder.path(), &[]), b"").failed(2, &["has other data", "--data-dir"]);

@@ -60,6 +60,7 @@ impl Nodes {
                 ),
                 None => ("broker", String::new()),
             };
+
             let voters = voters.join(",");
             let data = self.path(&id.to_string());
             let file = self.path(&format!("{id}.properties"));
@@ -70,6 +71,7 @@ impl Nodes {
                  mainstem.admin.listener=\nmainstem.shards=1\n"
             );
             fs::write(&file, settings).unwrap();
+
             let mut format = binary();
             format.args([
                 "kafka-storage",
@@ -99,6 +101,7 @@ impl Nodes {
                     .unwrap(),
             );
         }
+
         for id in ids {
             let out = BufReader::new(self.running.get_mut(id).unwrap().stdout.as_mut().unwrap());
             assert!(
@@ -153,6 +156,7 @@ impl Nodes {
                     b["before"]["leaders"]
                 ])
             };
+
             let found: Vec<Value> = plan["brokers"]
                 .as_array()
                 .unwrap()
@@ -207,6 +211,7 @@ impl Load {
                 count.fetch_add(1, Relaxed);
             }
         };
+
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -358,6 +363,7 @@ fn moves_that_cannot_work_are_refused() {
             "{line}: {refused:?}"
         );
     }
+
     assert_eq!(
         dev.run("cluster balance -o json").json()["moves"],
         json!([])
@@ -376,6 +382,7 @@ fn kafkas_tool_throttles_and_chooses_log_directories() {
         json!({ "partitions": [partition] }).to_string(),
     )
     .unwrap();
+
     let tool = |options: &str| {
         dev.run(&format!(
             "kafka-reassign-partitions --reassignment-json-file {} {options}",
@@ -383,6 +390,7 @@ fn kafkas_tool_throttles_and_chooses_log_directories() {
         ))
         .text()
     };
+
     let started = tool("--execute --throttle 1000 --replica-alter-log-dirs-throttle 2000");
     for line in [
         "inter-broker throttle limit was set to 1000 B/s",
@@ -391,6 +399,7 @@ fn kafkas_tool_throttles_and_chooses_log_directories() {
     ] {
         assert!(started.contains(line), "{started}");
     }
+
     assert!(dev.run("config describe topic t").text().contains("0:1"));
     assert_eq!(
         dev.run("config describe broker 1")

@@ -97,6 +97,7 @@ impl Dev {
             "0",
         ]);
         command.args(arguments);
+
         let mut child = command
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -106,6 +107,7 @@ impl Dev {
         BufReader::new(child.stdout.take().unwrap())
             .read_line(&mut line)
             .unwrap();
+
         if line.is_empty() {
             let mut complaint = String::new();
             child
@@ -116,6 +118,7 @@ impl Dev {
                 .unwrap();
             panic!("dev did not start: {complaint}");
         }
+
         let ready: Value = serde_json::from_str(&line).unwrap();
         let text = |key: &str| ready[key].as_str().unwrap().to_owned();
         let kafka = text("kafka");

@@ -35,6 +35,7 @@ impl Platform {
         };
         platform.write("ca.pem", &platform.provider.certificate);
         platform.write("client.properties", &platform.client(""));
+
         let server = format!(
             "listeners=SASL_PLAINTEXT://{}\nlog.dirs=data\nmainstem.admin.listener=127.0.0.1:0\ngroup.initial.rebalance.delay.ms=0\n\
              offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
@@ -216,12 +217,14 @@ fn sql_logs_in_and_a_session_names_no_endpoint() {
     let server = platform.serve_rest("sql server", "", "state.dir=state");
     platform.write("show.sql", "SHOW TOPICS;");
     platform.wait_for(&format!("sql -f show.sql {server}"), "orders");
+
     let run = |statements: &str| {
         platform.write("run.sql", statements);
         platform.run(&format!("sql -f run.sql {server}"))
     };
     run("CREATE STREAM a (v STRING) WITH (kafka_topic='orders', format='KAFKA'); CREATE STREAM b AS SELECT * FROM a;").ok();
     platform.wait_for("consume B -e", "first");
+
     for prefix in ["", "ksql.streams.producer."] {
         let refused = run(&format!("SET '{prefix}{URL}'='file:ca.pem'; SHOW TOPICS;"));
         assert!(
@@ -240,6 +243,7 @@ fn connect_logs_in_and_a_connector_names_only_listed_endpoints() {
     );
     let worker = platform.serve_rest("connect run", "", &allowlist);
     platform.wait_for(&format!("connect list {worker}"), "");
+
     let create = |name: &str, more: &str| {
         let sink = "connector.class=FileStreamSink\ntopics=orders\nvalue.converter=StringConverter";
         platform.write(
@@ -248,6 +252,7 @@ fn connect_logs_in_and_a_connector_names_only_listed_endpoints() {
         );
         platform.run(&format!("connect create sink.properties {worker}"))
     };
+
     for (name, more) in [
         ("a", String::new()),
         ("b", format!("consumer.override.{URL}=https://{HOST}/other")),
@@ -260,6 +265,7 @@ fn connect_logs_in_and_a_connector_names_only_listed_endpoints() {
                 .filter(|text| text == "first\n")
         });
     }
+
     for setting in [
         format!("consumer.override.{URL}=file:ca.pem"),
         format!("source.cluster.{URL}=https://{HOST}/other/more"),
@@ -285,6 +291,7 @@ fn the_mirror_logs_in_to_its_source_and_its_target() {
     let other = Dev::ephemeral();
     other.run("topic create returns --partitions 1").ok();
     other.run_with("produce returns", b"back\n").ok();
+
     let flows = "clusters=a,b\na->b.enabled=true\nb->a.enabled=true\ntopics=orders,returns\n\
          offset.storage.replication.factor=1\nconfig.storage.replication.factor=1\nstatus.storage.replication.factor=1";
     platform.serve(

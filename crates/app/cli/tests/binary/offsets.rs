@@ -13,6 +13,7 @@ fn a_span_can_have_days() {
             "{span}"
         );
     }
+
     for target in [
         "--to-datetime 1d",
         "--by-duration 1d",
@@ -26,6 +27,7 @@ fn a_span_can_have_days() {
             .json();
         assert_eq!(planned[0]["new_offset"], 0, "{target}");
     }
+
     for line in [
         "consume t -o @yesterday",
         "group reset g --topic t --to-datetime yesterday",
@@ -55,6 +57,7 @@ fn a_setting_takes_a_duration() {
             "{line}"
         );
     }
+
     dev.run("topic alter t --config retention.ms=3M")
         .failed(2, &["retention.ms", "3M"]);
 }
@@ -76,6 +79,7 @@ fn a_range_that_was_deleted_is_an_error() {
         file.display()
     ))
     .ok();
+
     for range in ["0:3", ":5", "0:3 -e"] {
         let failed = dev.run(&format!("consume t -o {range}"));
         failed.failed(
@@ -86,6 +90,7 @@ fn a_range_that_was_deleted_is_an_error() {
             ],
         );
     }
+
     assert_eq!(dev.run("consume t -o 0:6").text(), "x\n");
     assert_eq!(dev.run("consume t -o 3:3").text(), "");
 }

@@ -16,6 +16,7 @@ fn a_reset_is_shown_before_it_is_done() {
     dev.run_with("produce t -p 0", b"a\nb\nc\nd\ne\n").ok();
     dev.run("group reset g --to-latest")
         .failed(5, &["`g` has no committed offset", "--topic"]);
+
     let planned = dev.run("group reset g --topic t --to-offset 3 -o json");
     assert!(planned.errors.contains("--execute"), "{}", planned.errors);
     let planned = planned.json();
@@ -24,10 +25,12 @@ fn a_reset_is_shown_before_it_is_done() {
         (&3.into(), &0.into())
     );
     assert_eq!(planned[1]["note"], "the log ends there");
+
     // Nothing has happened.
     dev.run("group describe g").failed(5, &["g"]);
     dev.run("group reset g --topic t --to-offset 3 --execute")
         .ok();
+
     let offsets = |dev: &Dev| {
         let rows = dev.run("group offsets g -o json").json();
         rows.as_array()
@@ -37,6 +40,7 @@ fn a_reset_is_shown_before_it_is_done() {
             .collect::<Vec<_>>()
     };
     assert_eq!(offsets(&dev), [3, 0]);
+
     let folder = tempfile::tempdir().unwrap();
     let saved = folder.path().join("saved");
     fs::write(&saved, dev.run("group offsets g -o ndjson").ok()).unwrap();
@@ -51,6 +55,7 @@ fn a_reset_is_shown_before_it_is_done() {
             .ok();
         assert_eq!(offsets(&dev), expected, "{arguments}");
     }
+
     dev.run("group reset g --topic t:7 --to-latest")
         .failed(5, &["0 to 1, not 7"]);
     dev.run("group delete-offsets g --topic t:1").ok();
@@ -66,16 +71,19 @@ fn the_cluster_is_described() {
     dev.run("produce t value").ok();
     let info = dev.run("cluster info -o json").json();
     assert_eq!(info["brokers"][0]["address"], dev.kafka.as_str());
+
     let features = dev.run("cluster features -o name").text();
     assert!(
         features.lines().any(|name| name == "metadata.version"),
         "{features}"
     );
+
     let quorum = dev.run("quorum describe -o json").json();
     assert_eq!(
         (&quorum["leader"], &quorum["replicas"][0]["role"]),
         (&info["brokers"][0]["id"], &"leader".into())
     );
+
     let dirs = dev.run("log-dirs describe --topic t -o json").json();
     assert_eq!(dirs[0]["replicas"][0]["topic"], "t");
     assert!(dirs[0]["size_bytes"].as_u64() > Some(0));
@@ -100,17 +108,20 @@ fn files_of_a_log_are_shown() {
     dev.run_with("produce t -K : -H a=b -z lz4", b"k:v\n\xff:w\n")
         .ok();
     dev.stop(Signal::TERM);
+
     let t = segment(folder.path(), "t-0");
     let batch = run(&format!("dump {t}.log -o json")).json();
     assert_eq!(
         (&batch[0]["count"], &batch[0]["codec"], &batch[0]["valid"]),
         (&2.into(), &"lz4".into(), &true.into())
     );
+
     let records = run(&format!("dump {t}.log --records -o json")).json();
     assert_eq!(
         (&records[0]["key"], &records[1]["key"], &records[1]["value"]),
         (&"k".into(), &"0xff".into(), &"w".into())
     );
+
     let metadata = run(&format!(
         "dump {}.log -o ndjson",
         segment(folder.path(), "__cluster_metadata-0")
@@ -120,6 +131,7 @@ fn files_of_a_log_are_shown() {
         metadata.contains("\"type\":\"Topic\"") && !metadata.contains("Unreadable"),
         "{metadata}"
     );
+
     for file in [
         "t-0/partition.metadata",
         "meta.properties",
@@ -132,11 +144,13 @@ fn files_of_a_log_are_shown() {
             "{file}"
         );
     }
+
     // A segment that is cut is shown up to there.
     let log = format!("{t}.log");
     let mut bytes = fs::read(&log).unwrap();
     bytes.extend_from_slice(&bytes.clone()[..70]);
     fs::write(&log, bytes).unwrap();
+
     let cut = run(&format!("dump {log} -o json"));
     assert!(
         cut.errors.contains("beyond the end of the file"),
@@ -153,6 +167,7 @@ fn files_of_a_log_are_shown() {
             .len(),
         1
     );
+
     // One flipped bit in the last byte of the first batch.
     let mut bytes = fs::read(&log).unwrap();
     bytes.truncate(bytes.len() - 70);
@@ -167,6 +182,7 @@ fn files_of_a_log_are_shown() {
         );
         assert_eq!(flipped.code, Some(1), "{form}");
     }
+
     run("dump /nonexistent/00000000000000000000.log").failed(5, &["No such file"]);
     run("dump Cargo.toml").failed(2, &["name of a log's file"]);
 }
@@ -186,16 +202,19 @@ fn a_folder_is_formatted_for_a_cluster() {
     run(&format!("storage format {path} -t 4L6g3nShT-eMCtK--X86sw")).ok();
     run(&format!("storage format {path}"))
         .failed(6, &["already formatted", "4L6g3nShT-eMCtK--X86sw"]);
+
     // Of several, none is touched when one is refused.
     let fresh = folder.path().join("fresh");
     run(&format!("storage format {} {path}", fresh.display())).failed(6, &["already formatted"]);
     assert!(!fresh.exists());
     run(&format!("storage format {path} -g")).ok();
+
     let info = run(&format!("storage info {path} -o json")).json();
     assert_eq!(
         (&info[0]["cluster_id"], &info[0]["node_id"]),
         (&"4L6g3nShT-eMCtK--X86sw".into(), &"1".into())
     );
+
     let dev = Dev::in_folder(folder.path());
     assert_eq!(
         dev.run("cluster info -o name").text(),
@@ -215,17 +234,20 @@ fn the_doctor_names_what_is_wrong() {
         .ok();
     dev.run("group reset idle --topic t --to-earliest --execute")
         .ok();
+
     let found = text(subjects(&dev));
     assert!(
         found.contains("topic `t`") && found.contains("group `idle`"),
         "{found}"
     );
+
     // A compacted topic refuses records without a key.
     dev.run("topic create accounts --config cleanup.policy=compact")
         .ok();
     dev.run("produce accounts nokey")
         .failed(1, &["1 record is refused", "needs a key"]);
     assert!(!text(subjects(&dev)).contains("accounts"));
+
     let folder = tempfile::tempdir().unwrap();
     let nowhere = "127.0.0.1:1";
     let server = crate::server::advertising(folder.path(), nowhere);
@@ -251,6 +273,7 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
         "{healthy}"
     );
     dev.run("produce events bad").ok();
+
     let config = serde_json::json!({
         "connector.class": "FileStreamSink", "file": at("hunter2"), "topics": "events",
         "value.converter": "org.apache.kafka.connect.json.JsonConverter",
@@ -266,6 +289,7 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
         dev.connect
     ))
     .ok();
+
     for view in ["doctor", "top"] {
         testkit::eventually(view, || {
             let shown = String::from_utf8(dev.run(view).out).unwrap();
@@ -275,6 +299,7 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
                 .then_some(())
         });
     }
+
     // The probe of a broker does not fail for a connector.
     for (options, code) in [
         ("", 0),
@@ -287,11 +312,13 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
         let ended = dev.run(&format!("doctor{options}"));
         assert_eq!(ended.code, Some(code), "{options}: {ended:?}");
     }
+
     dev.run(&format!(
         "doctor --bundle {} --broker-metrics {}",
         at("bundle"),
         dev.admin
     ));
+
     let bundle = std::fs::read_to_string(at("bundle")).unwrap();
     assert!(
         bundle.contains("FileStreamSink") && !bundle.contains("hunter2"),
@@ -306,6 +333,7 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
         .iter()
         .all(|it| bundle.contains(it))
     );
+
     let again = dev.run(&format!("doctor --bundle {}", at("bundle")));
     assert!(
         again.code == Some(1) && again.errors.contains("cannot write"),

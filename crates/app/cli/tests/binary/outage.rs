@@ -38,16 +38,19 @@ fn who_follows_a_topic_hears_of_an_outage_and_misses_nothing() {
     let dev = Dev::in_folder(folder.path());
     dev.run("topic create t").ok();
     dev.run("produce t before").ok();
+
     let mut child = spawn(&dev, "consume t");
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut said = errors(&mut child);
     assert_eq!(lines.next().unwrap().unwrap(), "before");
+
     let kafka = dev.kafka.clone();
     dev.kill();
     says(
         &mut said,
         &format!("no broker answers at {kafka}; trying again"),
     );
+
     let dev = Dev::at(kafka.rsplit(':').next().unwrap(), folder.path());
     // The next line is about the end of the outage: it is reported only once.
     says(&mut said, "a broker answers again");
@@ -63,6 +66,7 @@ fn who_follows_a_topic_hears_of_an_outage_and_misses_nothing() {
 fn a_command_with_an_end_does_not_wait_for_ever() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
+
     // More than the client reads ahead, so that it still needs the broker when the first line is read.
     let line = [vec![b'x'; 9999], b"\n".to_vec()].concat();
     dev.run_with("produce t", &line.repeat(4000)).ok();
@@ -71,6 +75,7 @@ fn a_command_with_an_end_does_not_wait_for_ever() {
     let mut counting = spawn(&dev, &format!("consume t -o end -n 9 {limit}"));
     let mut records = BufReader::new(reading.stdout.take().unwrap());
     records.read_until(b'\n', &mut Vec::new()).unwrap();
+
     // It has begun to wait when it gets a record.
     let mut counted = BufReader::new(counting.stdout.take().unwrap()).lines();
     let seen = std::thread::scope(|scope| {
@@ -83,6 +88,7 @@ fn a_command_with_an_end_does_not_wait_for_ever() {
     assert_eq!(seen, "new");
     dev.kill();
     std::io::copy(&mut records, &mut std::io::sink()).unwrap();
+
     for mut child in [reading, counting] {
         assert_eq!(wait(&mut child).code(), Some(3));
         let mut said = String::new();
@@ -92,6 +98,7 @@ fn a_command_with_an_end_does_not_wait_for_ever() {
             .unwrap()
             .read_to_string(&mut said)
             .unwrap();
+
         for words in [
             "stopped after",
             "the next offset is",
@@ -126,10 +133,12 @@ fn a_member_without_a_partition_does_not_wait_for_ever() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
     dev.run("produce t a").ok();
+
     // The members get partitions in the order of these names.
     let mut first = spawn(&dev, "consume t -g g -X group.instance.id=a");
     let mut lines = BufReader::new(first.stdout.take().unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), "a");
+
     let second = dev.run("consume t -g g -e -X group.instance.id=b -X default.api.timeout.ms=3000");
     assert_eq!(second.code, Some(7), "{}", second.errors);
     assert!(
@@ -151,10 +160,12 @@ fn an_interrupted_produce_says_what_it_waits_for() {
     );
     let mut said = errors(&mut child);
     let mut input = child.stdin.take().unwrap();
+
     // More than a pipe holds twice, so the lines of the first read are in the producer before the signal.
     for _ in 0..30_000 {
         input.write_all(b"line\n").unwrap();
     }
+
     dev.kill();
     send(Signal::INT, &child);
     says(

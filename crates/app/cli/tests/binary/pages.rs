@@ -12,6 +12,7 @@ fn pages_are_as_the_code_would_write_them() {
             "docs/reference/commands/{name} is not up to date; run `cargo xtask docs`"
         );
     }
+
     for file in fs::read_dir(docs.join("commands")).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
         assert!(

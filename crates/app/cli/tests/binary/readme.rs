@@ -45,6 +45,7 @@ fn check_page(path: &str, commands: usize) {
         clone.path().join("examples"),
     )
     .unwrap();
+
     let dev = Dev::ephemeral_in(clone.path());
     let programs = Path::new(env!("CARGO_BIN_EXE_mainstem")).parent().unwrap();
     let run = |command: &str| {
@@ -64,12 +65,14 @@ fn check_page(path: &str, commands: usize) {
             .env("MAINSTEM_CONNECT_URL", &dev.connect)
             .env("MAINSTEM_SQL_URL", &dev.sql)
             .env("XDG_CONFIG_HOME", "/nonexistent");
+
         let output = finish(shell, b"");
         (
             output.code,
             String::from_utf8_lossy(&output.out).trim_end().to_owned(),
         )
     };
+
     let page = read(path);
     let transcript = transcript(&page);
     assert_eq!(transcript.len(), commands, "{transcript:#?}");

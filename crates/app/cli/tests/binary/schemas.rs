@@ -323,6 +323,7 @@ fn two_registries_are_compared() {
             r#"{"properties":{"a":{},"b":{}},"type":"object"}"#,
         ),
     ];
+
     let shops = [(); 2].map(|()| Shop::with(&files));
     let compare = || {
         let mut command = binary();
@@ -336,10 +337,12 @@ fn two_registries_are_compared() {
         ]);
         finish(command, b"")
     };
+
     for shop in &shops {
         shop.run("schema register orders-value v1.avsc").ok();
         shop.run("schema register :.eu:orders-value v2.avsc").ok();
     }
+
     // Karapace sorts the keys of a text.
     shops[0].run("schema register text-value text.json").ok();
     shops[1].run("schema register text-value sorted.json").ok();
@@ -347,6 +350,7 @@ fn two_registries_are_compared() {
     shops[0].run("schema register orders-value v2.avsc").ok();
     shops[1].run("schema delete :.eu:orders-value").ok();
     shops[1].run("schema compatibility --set FULL").ok();
+
     let compared = compare();
     compared.failed(1, &["3 differences"]);
     let rows: Vec<Value> = serde_json::from_slice(&compared.out).unwrap();

@@ -76,6 +76,7 @@ impl Site {
             self.nodes
                 .push(server.stdout(log).stderr(Stdio::null()).spawn().unwrap());
         }
+
         for id in 1..=count {
             let log = self.folder.path().join(format!("node-{id}.log"));
             eventually("the node runs", || {
@@ -123,6 +124,7 @@ fn the_page_about_a_secured_cluster_is_real() {
     let page = read("docs/security/README.md");
     let transcript = transcript(&page);
     assert_eq!(transcript.len(), 13, "{transcript:#?}");
+
     let address = node_address();
     for (command, shown) in transcript {
         let line = command.strip_prefix("mainstem ").unwrap();
@@ -170,6 +172,7 @@ fn only_the_owner_can_read_the_secrets_and_none_is_replaced() {
             "{name}"
         );
     }
+
     assert!(
         fs::read_to_string(path("node-2/server.properties"))
             .unwrap()
@@ -230,6 +233,7 @@ fn a_denial_names_the_right_that_makes_the_command_work() {
             site.run(&advice).ok();
             granted.push(advice);
         }
+
         assert!(!granted.is_empty(), "`{line}` needs no right");
         site.run("acl delete u").ok();
     }
@@ -360,6 +364,7 @@ fn a_jaas_file_is_found_in_the_heap_options_of_kafka() {
         "-Xmx1G -Djava.security.auth.login.config=jaas.conf",
     ));
     site.start(1);
+
     let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=eve -X sasl.password=own";
     site.run(&format!("topic list -b {address} {login}")).ok();
 }
@@ -438,6 +443,7 @@ fn a_member_has_the_role_of_the_group_until_either_is_gone() {
             .text()
             .contains("the cluster keeps")
     );
+
     for (line, code) in [
         ("topic create shop-a --profile u", 0),
         ("topic create hr-a --profile u", 4),
@@ -456,6 +462,7 @@ fn a_member_has_the_role_of_the_group_until_either_is_gone() {
     ] {
         assert_eq!(site.run(line).code, Some(code), "{line}");
     }
+
     assert!(
         site.run("acl allow group:shop read --topic t")
             .errors
@@ -473,6 +480,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
             .all(|pair| pair[1] == pair[0] + 1)
             .then_some(ports[0])
     });
+
     let printed = site
         .run(&format!(
             "security init secure --node {} --servers localhost:{port}",
@@ -482,6 +490,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
     site.start(1);
     site.run("profile create admin --file secure/admin.properties --use")
         .ok();
+
     let mut client = web::Client::new();
     client.tls.roots = client::tls::Roots::Pem(client::tls::Pem::File(
         site.folder.path().join("secure/ca.pem"),
@@ -504,6 +513,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
             .spawn()
             .unwrap();
         site.nodes.push(server);
+
         let url = web::Url::parse(url).unwrap();
         let response = eventually(line, || {
             client
@@ -513,6 +523,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
         });
         assert_eq!(response.status, 401, "{line}");
     }
+
     for (offset, path) in [(1, "/readyz"), (8, "/chc/ready")] {
         let url = web::Url::parse(&format!("https://localhost:{}", port + offset)).unwrap();
         eventually(path, || {
@@ -523,6 +534,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
                 .filter(|it| it.status == 200)
         });
     }
+
     site.wait_for_code(
         &format!("connect list --url https://localhost:{}", port + 3),
         0,
@@ -555,6 +567,7 @@ fn only_a_listed_certificate_speaks_for_other_users() {
     )
     .unwrap();
     site.start(1);
+
     let address = |listener: &str| {
         settings
             .split(listener)
@@ -564,6 +577,7 @@ fn only_a_listed_certificate_speaks_for_other_users() {
             .next()
             .unwrap()
     };
+
     let brokers = address("BROKERS://");
     let controller = address("CONTROLLER://");
     let tls =
@@ -576,6 +590,7 @@ fn only_a_listed_certificate_speaks_for_other_users() {
         "{}",
         granted.errors
     );
+
     // `User:a` in `Group:b`.
     let user = "-X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.password=- -X sasl.username=certificate:VXNlcjph.R3JvdXA6Yg";
     site.run(&format!("topic create b-1 -b {brokers} {tls} {user}"))

@@ -51,6 +51,7 @@ fn says_what_waiting_tools_look_for() {
         "{line}"
     );
     assert!(folder.path().join("data/meta.properties").is_file());
+
     let mut second = server(folder.path());
     second.env("KAFKA_NUM_PARTITIONS", "2");
     let refused = finish(second, b"");
@@ -86,6 +87,7 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
     run(&[file.to_str().unwrap()]).failed(2, &["num.partitions", "-3"]);
     run(&["--override", "num.partitons=1"])
         .failed(2, &["num.partitons", "did you mean `num.partitions`?"]);
+
     let all_tls = [
         "--override",
         "listeners=SSL://:0",
@@ -139,6 +141,7 @@ fn a_file_is_read_however_it_was_saved() {
         server.args(["server", name]);
         finish(server, b"").failed(2, &["num.partitions", "-3"]);
         fs::write(&path, [start, b"security.protocol=NONE\r"].concat()).unwrap();
+
         let mut tool = binary();
         tool.args([
             "kafka-topics",
@@ -148,6 +151,7 @@ fn a_file_is_read_however_it_was_saved() {
             "--command-config",
             name,
         ]);
+
         let refused = finish(tool, b"");
         assert!(
             refused.errors.contains("security.protocol"),
@@ -155,6 +159,7 @@ fn a_file_is_read_however_it_was_saved() {
             refused.errors
         );
     }
+
     fs::write(
         &path,
         "num.partitions=3"
@@ -163,6 +168,7 @@ fn a_file_is_read_however_it_was_saved() {
             .collect::<Vec<u8>>(),
     )
     .unwrap();
+
     let mut server = binary();
     server.args(["server", name]);
     finish(server, b"").failed(2, &["UTF-16", "save it as UTF-8"]);
@@ -250,6 +256,7 @@ fn under_nohup_a_server_outlives_its_terminal() {
         .args(["-c", "trap '' HUP; exec \"$0\" \"$@\""])
         .arg(own.get_program())
         .args(own.get_args());
+
     let (mut child, line) = start(command);
     assert!(line.contains("RUNNING"), "{line}");
     let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
@@ -268,6 +275,7 @@ fn a_server_does_not_depend_on_who_reads_its_lines() {
     let address = free_address();
     let mut command = server(folder.path());
     command.args(["--override", &format!("listeners=PLAINTEXT://{address}")]);
+
     let full = || fs::File::options().write(true).open("/dev/full").unwrap();
     let mut child = command.stdout(full()).stderr(full()).spawn().unwrap();
     let list = || {
@@ -278,6 +286,7 @@ fn a_server_does_not_depend_on_who_reads_its_lines() {
     while list() != Some(0) {
         assert_eq!(child.try_wait().unwrap(), None, "the server has ended");
     }
+
     send(Signal::TERM, &child);
     assert_eq!(wait(&mut child).code(), Some(0));
     assert!(is_closed(folder.path()));
@@ -316,17 +325,20 @@ fn idle_connections_leave_files_to_the_data() {
         "--override",
         "mainstem.shards=1",
     ]);
+
     let (mut child, line) = start(command);
     assert!(line.contains("RUNNING"), "{line}");
     let address = address.parse().unwrap();
     let mut producer = testkit::Wire::to(address);
     producer.create("t", 8);
+
     let idle: Vec<_> = (0..300)
         .map(|_| std::net::TcpStream::connect(address).unwrap())
         .collect();
     for round in 0..3 {
         (0..8).for_each(|index| assert_eq!(producer.append("t", index, &["x"]), round, "{index}"));
     }
+
     producer.create("made-later", 1);
     drop(idle);
     testkit::Wire::to(address).expect_open();
@@ -341,6 +353,7 @@ fn a_start_after_a_kill_is_quiet() {
     let (mut child, _) = start(at(&server(folder.path()), "127.0.0.1:0"));
     child.kill().unwrap();
     wait(&mut child);
+
     let address = free_address();
     for is_first in [true, false] {
         let (mut child, line) = start(at(&server(folder.path()), &address));
@@ -359,6 +372,7 @@ fn a_start_after_a_kill_is_quiet() {
             wait(&mut child);
             continue;
         }
+
         send(Signal::TERM, &child);
         let mut log = String::new();
         std::io::Read::read_to_string(&mut child.stderr.take().unwrap(), &mut log).unwrap();

@@ -18,6 +18,7 @@ fn start_on_a_busy_port(command: &str, settings: &[&str]) -> CommandOutput {
             format!("bootstrap.servers={address}"),
         ],
     };
+
     let mut process = binary();
     process
         .args(command.split(' '))

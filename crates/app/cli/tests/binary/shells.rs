@@ -8,6 +8,7 @@ fn run_in(shell: &str, dev: &Dev, test: &str) -> String {
     let mut script = binary();
     script.args(["completion", shell]);
     fs::write(folder.path().join("_mainstem"), finish(script, b"").ok()).unwrap();
+
     let program = Path::new(env!("CARGO_BIN_EXE_mainstem")).parent().unwrap();
     let mut command = Command::new(shell);
     command.args(["-c", test, shell]).arg(folder.path());
@@ -22,6 +23,7 @@ fn run_in(shell: &str, dev: &Dev, test: &str) -> String {
     command
         .env("MAINSTEM_BOOTSTRAP_SERVER", &dev.kafka)
         .env("XDG_CONFIG_HOME", "/nonexistent");
+
     let ran = finish(command, b"");
     assert_eq!((ran.code, ran.errors.as_str()), (Some(0), ""), "{ran:?}");
     String::from_utf8(ran.out).unwrap()
@@ -62,6 +64,7 @@ fn bash_completes_words_that_it_splits_or_quotes() {
             "retention.ms=",
         ),
     ];
+
     let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let asks = cases
         .iter()
@@ -75,6 +78,7 @@ fn bash_completes_words_that_it_splits_or_quotes() {
             (IFS='|'; printf '%s\n' "${COMPREPLY[*]}")
         }
     "#;
+
     let answers = run_in("bash", &dev, &format!("{test}{}", asks.collect::<String>()));
     let expected: Vec<&str> = cases.iter().map(|(_, _, expected)| *expected).collect();
     assert_eq!(answers.lines().collect::<Vec<_>>(), expected);

@@ -38,6 +38,7 @@ fn every_list_and_description_has_five_forms() {
             "{line}: {yaml}"
         );
     }
+
     assert_eq!(dev.run("topic list -o name").text(), "orders\n");
     assert!(
         dev.run("topic list -o yaml")
@@ -55,6 +56,7 @@ fn settings_are_shown_and_changed() {
             .text(),
         "set retention.ms, cleanup.policy of topic `t`\n"
     );
+
     let shown = dev.run("config describe topic t -o json").json();
     let retention = shown
         .as_array()
@@ -66,6 +68,7 @@ fn settings_are_shown_and_changed() {
         (&retention["value"], &retention["source"]),
         (&"60000".into(), &"topic".into())
     );
+
     let all = dev.run("config describe topic t --all -o name").text();
     assert!(all.lines().count() > shown.as_array().unwrap().len());
     dev.run("config unset topic t retention.ms").ok();
@@ -83,6 +86,7 @@ fn settings_are_shown_and_changed() {
         .failed(5, &["`nowhere` does not exist"]);
     dev.run("config set topic t retention.mss=1")
         .failed(2, &["retention.mss", "did you mean `retention.ms`?"]);
+
     let refused = dev.run("config set topic t retention.ms=soon");
     refused.failed(2, &["retention.ms", "soon"]);
     assert_eq!(
@@ -191,6 +195,7 @@ fn a_shell_is_offered_commands_topics_groups_and_keys() {
     dev.run("topic create orders other").ok();
     dev.run("group reset billing --topic orders --to-earliest --execute")
         .ok();
+
     let b = dev.kafka.as_str();
     for shell in SHELLS {
         let mut command = binary();
@@ -270,12 +275,14 @@ fn a_shell_is_offered_commands_topics_groups_and_keys() {
                 .lines()
                 .map(|line| line.split(['\t', ':']).next().unwrap_or_default())
                 .collect();
+
             for word in expected {
                 assert!(
                     offered.contains(word),
                     "{shell} {words:?}: {word} is not in {offered:?}"
                 );
             }
+
             if words.last() == Some(&"ord") {
                 assert!(
                     !offered.contains(&"other"),
@@ -300,10 +307,12 @@ fn completion_waits_for_no_broker() {
         "{:?}",
         begun.elapsed()
     );
+
     let mut odd = binary();
     odd.env("COMPLETE", "fish")
         .args(["--", "mainstem", "topic", "describe", "-b", "127.0.0.1:1"]);
     odd.arg(OsStr::from_bytes(b"\xff"));
+
     let ran = finish(odd, b"");
     assert!(
         ran.code == Some(0) && !ran.errors.contains("panic"),

@@ -27,6 +27,7 @@ impl Sql {
             "--override",
             "listeners=http://127.0.0.1:0",
         ]);
+
         let mut child = command
             .stdout(Stdio::piped())
             .stderr(Stdio::inherit())
@@ -36,6 +37,7 @@ impl Sql {
         BufReader::new(child.stdout.take().unwrap())
             .read_line(&mut line)
             .unwrap();
+
         let url = line.trim().rsplit(' ').next().unwrap().to_owned();
         assert!(
             url.starts_with("http://"),
@@ -106,6 +108,7 @@ fn a_killed_server_goes_on_where_it_was() {
     sql.run("CREATE TABLE totals AS SELECT city, SUM(price) AS total FROM orders GROUP BY city;")
         .ok();
     sql.run("INSERT INTO orders VALUES (1, 'Bern', 20);").ok();
+
     let has_total = |sql: &Sql, total: &str| {
         let found = sql
             .run("SELECT total FROM totals WHERE city = 'Bern';")
@@ -114,6 +117,7 @@ fn a_killed_server_goes_on_where_it_was() {
     };
     eventually("the first total", || has_total(&sql, "20.0"));
     drop(sql);
+
     let sql = Sql::start(&dev);
     sql.run("INSERT INTO orders VALUES (2, 'Bern', 30);").ok();
     eventually("the second total", || has_total(&sql, "50.0"));
@@ -136,6 +140,7 @@ fn statements_are_tested_without_a_server() {
         test("good.sql", "VALUES (1, 'a', 2)").text(),
         "passed  statements\n"
     );
+
     let failed = test("bad.sql", "VALUES (1, 'a', 3)");
     assert_eq!(failed.code, Some(1));
     assert!(
@@ -172,6 +177,7 @@ fn a_query_that_fails_after_its_first_row_fails_the_command() {
         BufReader::new(&stream)
             .read_until(b';', &mut Vec::new())
             .unwrap();
+
         let body = [
             r#"{"columnNames":["N"]}"#,
             "[1]",
@@ -187,6 +193,7 @@ fn a_query_that_fails_after_its_first_row_fails_the_command() {
         .unwrap();
         std::io::copy(&mut stream, &mut std::io::sink())
     });
+
     let mut command = binary();
     command.args(["sql", "--url", &url, "-o", "json", "-e", "SELECT n FROM a;"]);
     finish(command, b"").failed(1, &["too slow"]);
@@ -281,6 +288,7 @@ fn the_default_json_of_connect_is_understood() {
             .contains(RECORD),
         "a pipe gets the envelope"
     );
+
     for (name, columns) in [
         ("flat", "name STRING, price DECIMAL(6, 2)"),
         ("whole", "payload STRUCT<name STRING>"),
@@ -294,12 +302,14 @@ fn the_default_json_of_connect_is_understood() {
         ))
         .ok();
     }
+
     for source in ["people", "flat"] {
         assert_eq!(
             sql.run(&format!("SELECT * FROM {source};")).text(),
             "NAME  PRICE\nAda   12.34\n"
         );
     }
+
     dev.run(r#"produce outbox {"schema":null,"payload":{"id":1,"payload":"sent"}}"#)
         .ok();
     sql.run("CREATE STREAM nested (id INT, payload STRUCT<payload STRING>) WITH (KAFKA_TOPIC='outbox', VALUE_FORMAT='JSON');").ok();
@@ -309,6 +319,7 @@ fn the_default_json_of_connect_is_understood() {
     ] {
         assert_eq!(sql.run(query).text(), "P\nsent\n");
     }
+
     for source in ["whole", "mixed"] {
         assert_eq!(
             sql.run(&format!("SELECT payload->name AS name FROM {source};"))

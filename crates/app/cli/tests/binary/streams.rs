@@ -80,6 +80,7 @@ fn kafkas_tool_resets_an_application() {
         command.args(more.split(' '));
         finish(command, b"")
     };
+
     let expected = "Reset-offsets for input topics [orders]\n\
         Following input topics offsets will be reset to (for consumer group shop)\n\
         Topic: orders Partition: 0 Offset: 1\n\
@@ -115,6 +116,7 @@ async fn member(cluster: &Cluster, changelogs: &[&str]) -> StreamsMember {
         state_changelog_topics: changelogs.iter().map(info).collect(),
         ..Default::default()
     };
+
     let topology = Topology {
         epoch: 0,
         subtopologies: vec![part],

@@ -29,6 +29,7 @@ impl Terminal {
             openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
         grantpt(&master).unwrap();
         unlockpt(&master).unwrap();
+
         let name = ptsname(&master, Vec::new()).unwrap();
         let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
         let screen = File::from(rustix::fs::open(name, flags, Mode::empty()).unwrap());
@@ -39,6 +40,7 @@ impl Terminal {
             ws_ypixel: 0,
         };
         tcsetwinsize(&screen, size).unwrap();
+
         let keys = File::from(master);
         let mut output = keys.try_clone().unwrap();
         let shown = Arc::new(Mutex::new(Vec::new()));
@@ -99,6 +101,7 @@ fn shown(mut command: Command, variables: &[(&str, &str)]) -> String {
         .stdin(Stdio::null())
         .stdout(terminal.side())
         .stderr(terminal.side());
+
     let code = wait(&mut command.spawn().unwrap()).code();
     let mut mark = terminal.screen.try_clone().unwrap();
     mark.write_all(b"(end)").unwrap();
@@ -133,6 +136,7 @@ fn colour_is_for_terminals_that_want_it() {
                 "{line} {variables:?}: {shown}"
             );
         }
+
         for form in ["json", "yaml", "ndjson", "name"] {
             assert!(!shown(dev.command(&format!("topic list -o {form}")), &[]).contains('\u{1b}'));
         }
@@ -202,6 +206,7 @@ fn a_reset_asks_whoever_can_answer() {
             "{answer:?}"
         );
     }
+
     let terminal = Terminal::new(80, 24);
     let mut child = terminal.spawn(dev.command("group reset g --topic t --to-earliest --dry-run"));
     assert!(wait(&mut child).success());
@@ -221,6 +226,7 @@ fn a_terminal_is_asked_before_a_topic_goes() {
         assert!(wait(&mut child).success());
         assert_eq!(dev.run("topic list -o name").text(), left);
     }
+
     let scripted = dev.command("topic delete a");
     for command in [typed(dev.command("topic delete a --yes")), scripted] {
         dev.run("topic create a").ok();
@@ -273,6 +279,7 @@ fn a_terminal_obeys_no_name() {
         )
         .success()
     );
+
     let shown = shown(dev.command("group list -o name"), &[]);
     assert!(
         shown.contains(r"a\u{1b}[2J") && !shown.contains('\u{1b}'),
@@ -374,6 +381,7 @@ fn top_is_alive_and_leaves_the_terminal_as_it_was() {
                 .collect();
             assert!(text.trim_end().chars().count() <= 40, "{text:?}");
         }
+
         send(signal, &child);
         assert_eq!(wait(&mut child).code(), Some(0), "{signal:?}");
         terminal.until(LEAVE);

@@ -10,6 +10,7 @@ fn a_topic_from_beginning_to_end() {
     );
     dev.run("topic create orders")
         .failed(6, &["orders", "TOPIC_ALREADY_EXISTS"]);
+
     let list = dev.run("topic list -o json").json();
     assert_eq!(
         (list[0]["name"].as_str(), list[0]["partitions"].as_i64()),
@@ -17,6 +18,7 @@ fn a_topic_from_beginning_to_end() {
     );
     dev.run("topic alter orders --partitions 5 --config retention.ms=60000")
         .ok();
+
     let described = dev.run("topic describe orders -o json").json();
     assert_eq!(described["partitions"].as_array().unwrap().len(), 5);
     let configs = described["configs"].as_array().unwrap();
@@ -36,6 +38,7 @@ fn a_topic_from_beginning_to_end() {
     );
     dev.run("topic alter orders --delete-config retention.ms")
         .ok();
+
     let described = dev.run("topic describe orders -o json").json();
     assert_ne!(
         retention(described["configs"].as_array().unwrap())["source"],
@@ -47,6 +50,7 @@ fn a_topic_from_beginning_to_end() {
         dev.run("topic delete orders").text(),
         "deleted topic `orders`\n"
     );
+
     for line in [
         "topic describe orders",
         "topic delete orders",
@@ -72,12 +76,14 @@ fn several_topics_are_told_one_by_one() {
         String::from_utf8_lossy(&ran.out),
         "created topic `a` with 2 partitions\ncreated topic `c` with 2 partitions\n"
     );
+
     let ran = dev.run("topic describe a nowhere c -o name");
     assert_eq!(
         (ran.code, String::from_utf8_lossy(&ran.out).as_ref()),
         (Some(5), "a\nc\n"),
         "{ran:?}"
     );
+
     let ran = dev.run("topic delete nowhere a no b");
     assert_eq!(
         (ran.code, ran.errors.lines().count()),
@@ -98,6 +104,7 @@ fn a_list_comes_at_once() {
         dev.run(line).ok();
         begun.elapsed()
     };
+
     // Loading a debug build takes most of that time by itself. The suite `health` holds a release build to the whole bound.
     let start = (0..10).map(|_| took("topic list --help")).min().unwrap();
     for line in ["topic list", "topic list --wide"] {
@@ -122,12 +129,14 @@ fn thousands_of_topics_with_long_names_are_listed_and_looked_at() {
             .collect::<Vec<_>>(),
         names
     );
+
     let table = dev.run("topic list").text();
     let ends: Vec<usize> = table.lines().map(str::len).collect();
     assert!(
         ends.iter().all(|end| *end == ends[0]),
         "the columns are aligned"
     );
+
     // It may have something to say of this machine's disk.
     assert!(
         dev.run("doctor")
@@ -159,6 +168,7 @@ fn mistakes_name_what_was_meant() {
         dev.run(line)
             .failed(2, &["retention.mss", "did you mean `retention.ms`?"]);
     }
+
     dev.run("topic create t/u").failed(2, &["t/u"]);
     dev.run("topic create u --config segment.bytes=huge")
         .failed(2, &["segment.bytes", "huge"]);
@@ -166,6 +176,7 @@ fn mistakes_name_what_was_meant() {
         .failed(2, &["INVALID_REPLICATION_FACTOR"]);
     dev.run("topic create orders").ok();
     dev.run("consume orders -e -g billing").ok();
+
     for line in [
         "topic describe ordres",
         "topic delete order",
@@ -176,10 +187,12 @@ fn mistakes_name_what_was_meant() {
             &["does not exist; did you mean `orders`? `mainstem topic list`"],
         );
     }
+
     dev.run("group describe biling")
         .failed(5, &["did you mean `billing`? `mainstem group list`"]);
     dev.run("topic describe nothing-like-it")
         .failed(5, &["does not exist; `mainstem topic list`"]);
+
     let typo = dev.run("tpoic list");
     assert!(
         typo.code == Some(2) && typo.errors.contains("'topic'"),
@@ -220,6 +233,7 @@ fn a_topic_is_measured_and_emptied() {
         piped.contains("REPLICAS\n_confluent") && wide.contains("SIZE\nt "),
         "{piped}{wide}"
     );
+
     for (line, last, more) in [
         ("topic describe t", "END", "  RECORDS"),
         ("group list", "STATE", "  LAG"),
@@ -235,6 +249,7 @@ fn a_topic_is_measured_and_emptied() {
             "{line}"
         );
     }
+
     let on_disk = std::fs::metadata(format!("{}/t-0/00000000000000000000.log", dev.data_dir))
         .unwrap()
         .len();
@@ -265,6 +280,7 @@ fn a_topic_is_measured_and_emptied() {
             .errors
             .contains("cleanup.policy=compact,delete")
     );
+
     for (theirs, ours) in [
         ("topic trim-prefix t", "topic empty"),
         ("topic consume t", "consume"),

@@ -62,6 +62,7 @@ impl Runs {
         let end = entry.sequence();
         let time_ms = entry.time_ms();
         run.has_stopped |= marker == Some(Marker::Stop);
+
         let is_repeated = run
             .ranges
             .range(..end)
@@ -76,6 +77,7 @@ impl Runs {
         if marker.is_some() || is_repeated {
             return false;
         }
+
         if let Ok(count @ 1..) = entry.text("over_limit").parse::<i64>() {
             let server = &run.server;
             let kind = entry.text("kind");
@@ -121,6 +123,7 @@ impl Runs {
             }
             gaps.extend(self.open_end(id, run, now_ms));
         }
+
         if let Some((count, from_ms, to_ms)) = self.unreadable {
             let message = format!(
                 "{count} of the records between {} and {} cannot be read",
@@ -134,6 +137,7 @@ impl Runs {
                 message,
             });
         }
+
         if self.by_id.is_empty() {
             let message = "no server has written to the topic in this period".to_owned();
             gaps.push(Gap {

@@ -45,6 +45,7 @@ impl Progress {
         else {
             return Self::default();
         };
+
         let parsed = match metadata.strip_prefix(IN_FLIGHT_PREFIX) {
             Some(end) => end.parse().ok().map(|end| Self {
                 in_flight: Some((Scope::Queue, *offset, end)),
@@ -173,6 +174,7 @@ mod tests {
         };
         assert_eq!(Progress::read(None).offset(), 0);
         assert_eq!(begin("", None), Some(5));
+
         for (metadata, end) in [
             ("sending up to 9", 9),
             (r#"{"in_flight":["record",5,6]}"#, 6),
@@ -181,6 +183,7 @@ mod tests {
             assert_eq!(begin(metadata, Some(InDoubt::Send)), Some(5));
             assert_eq!(begin(metadata, Some(InDoubt::Skip)), Some(end));
         }
+
         assert_eq!(
             stored("sending up to 9").to_committed().metadata,
             "sending up to 9"
@@ -206,6 +209,7 @@ mod tests {
                 (0..10).all(|it| progress.contains(it, None) == progress.contains(it, Some("a")))
             );
         }
+
         assert_eq!(
             (progress.offset(), progress.to_committed().metadata.as_str()),
             (9, "")

@@ -63,6 +63,7 @@ impl Replay {
             .filter(|_| offset >= 0)
             .ok_or_else(missing)?;
         progress.resolve(&at, self.options.in_doubt)?;
+
         let letter = Box::pin(self.fetch(&at, offset, &mut progress))
             .await?
             .ok_or_else(missing)?;
@@ -72,6 +73,7 @@ impl Replay {
         if !progress.has_room_for(offset) {
             return Err(RecordError::TooMany(at));
         }
+
         let Routing {
             mut records,
             obstacle,
@@ -84,11 +86,13 @@ impl Replay {
             }
             .into());
         }
+
         let edited = edit.map(|edit| edit.apply(&letter));
         if let Some(((destination, record), edited)) = records.first_mut().zip(edited.as_ref()) {
             destination.partition = destination.partition.filter(|_| edited.key == letter.key);
             *record = edited;
         }
+
         progress.begin(Scope::Record, offset..offset + 1);
         self.commit(&at, &progress).await?;
         let sent = Box::pin(self.send(&records)).await;
@@ -98,6 +102,7 @@ impl Replay {
             Err(error) if error.is_timeout() || error.is_connection() || error.is_retriable() => {}
             Err(_) => progress.abort(),
         }
+
         sent.and(self.commit(&at, &progress).await)?;
         Ok(self.report)
     }

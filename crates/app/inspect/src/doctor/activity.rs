@@ -65,6 +65,7 @@ impl ClusterState {
         let ends = self
             .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
             .await;
+
         // Only a partition whose last stable offset is behind has an open transaction.
         let stable = self
             .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadCommitted)
@@ -77,6 +78,7 @@ impl ClusterState {
         self.hanging_transactions = hanging
             .inspect_err(|error| self.note_error(error, check))
             .unwrap_or_default();
+
         let filter = TransactionFilter {
             states: vec![
                 TransactionState::Ongoing,
@@ -86,6 +88,7 @@ impl ClusterState {
             longer_than: Some(LONG_TRANSACTION),
             ..TransactionFilter::default()
         };
+
         let listed = admin.list_transactions(&filter).await?.found;
         let ids: Vec<String> = listed
             .into_iter()
@@ -107,6 +110,7 @@ impl ClusterState {
             .failed
             .iter()
             .for_each(|(_, error)| self.note_error(error, OFFSETS));
+
         let starts = self
             .offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
             .await;
@@ -117,6 +121,7 @@ impl ClusterState {
                 Err(error) => self.note_error(&error, OFFSETS),
             }
         }
+
         let ends = self
             .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
             .await;
@@ -129,6 +134,7 @@ impl ClusterState {
                 ..GroupLag::default()
             };
             let is_share = listed.group_type == Some(GroupType::Share);
+
             for (at, position) in positions {
                 group.has_application_state |=
                     !position.metadata.is_empty() || listed.group_type == Some(GroupType::Streams);
@@ -139,6 +145,7 @@ impl ClusterState {
                 group
                     .before_start
                     .extend((missed > 0).then(|| (at.clone(), missed)));
+
                 match position.lag(ends.get(&at).copied()).map(|lag| lag - missed) {
                     Some(lag @ ..=-1) => group.beyond_end.push((at, -lag)),
                     Some(lag @ 1..) if group.is_idle() && !is_share => {
@@ -151,6 +158,7 @@ impl ClusterState {
             }
             self.groups.push(group);
         }
+
         for (reader, count) in readers
             .into_iter()
             .zip(counter.count(admin.cluster(), &unread, COUNT_TIMEOUT).await)
@@ -174,10 +182,12 @@ pub(super) async fn stuck_groups(admin: &Admin) -> Result<Vec<StuckGroup>, Error
             );
         }
     }
+
     if rebalancing.is_empty() {
         return Ok(found);
     }
     tokio::time::sleep(REBALANCE_TIME).await;
+
     let topics = admin.cluster().all_topics().await?;
     let topics: BTreeSet<&str> = topics.iter().map(|topic| &*topic.name).collect_set();
     for before in rebalancing {

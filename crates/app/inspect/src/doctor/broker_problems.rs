@@ -72,6 +72,7 @@ impl DamagedLog<'_> {
             ),
             _ => return None,
         };
+
         let (severity, next_step) = match kind {
             "set-aside" => (
                 Severity::Warning,

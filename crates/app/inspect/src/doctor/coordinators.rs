@@ -59,6 +59,7 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
             next_step,
         );
     }
+
     for transaction in &state.long_transactions {
         let Some(started) = transaction.start_time_ms else {
             continue;
@@ -121,6 +122,7 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
             );
             continue;
         }
+
         let what = match group.late_members.as_slice() {
             [] => format!("stays in state {}", group.state),
             [one] => format!(
@@ -135,6 +137,7 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
                 )
             }
         };
+
         let next_step = format!(
             "if it lasts, look for a member that does not poll; `mainstem group describe {id}` lists the members"
         );
@@ -153,6 +156,7 @@ pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
             "upgrade it",
         );
     }
+
     let Some(features) = &state.features else {
         return;
     };
@@ -161,6 +165,7 @@ pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
         .into_values()
         .next()
         .unwrap_or("HOST:PORT");
+
     for (name, supported) in &features.supported {
         let level = features.finalized.get(name).copied().unwrap_or(0);
         let lack = FEATURES
@@ -176,6 +181,7 @@ pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
             None if level > 0 => format!("is at version {level}, and the brokers support {max}"),
             None => continue,
         };
+
         let next_step = format!(
             "when all nodes run this release, and none will go back, run `mainstem kafka-features --bootstrap-server {} upgrade --feature {}={max}`",
             word(address),
@@ -217,6 +223,7 @@ pub(super) fn topic_settings(state: &ClusterState, findings: &mut Vec<Finding>) 
                 ),
             ],
         };
+
         // A topic that began on one broker keeps its minimum of 1 when it gets more replicas.
         let is_replicated = topic
             .partitions
@@ -229,6 +236,7 @@ pub(super) fn topic_settings(state: &ClusterState, findings: &mut Vec<Finding>) 
                 "what only one broker has stored counts as safe",
             ));
         }
+
         for (key, wanted, otherwise) in needed {
             if let Some(value) = state.setting(topic, key).filter(|value| *value != wanted) {
                 let next_step = format!("run `mainstem config set topic {name} {key}={wanted}`");

@@ -15,6 +15,7 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
         .topics
         .iter()
         .any(|topic| topic.name.starts_with("mm2-status."));
+
     // The group of replays never has members, and its lag is the dead letters that nobody has replayed.
     for group in state
         .groups
@@ -38,6 +39,7 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
                 )
             }
         };
+
         if let Some((at, excess)) = group.beyond_end.first() {
             let what = format!(
                 "has committed an offset beyond the end of the log, so it will skip records or reset: by {excess} in {}-{}",
@@ -47,6 +49,7 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
             let next_step = reset(&mut group.beyond_end.iter().map(|(at, _)| at), effect);
             add(findings, Severity::Warning, &subject, what, next_step);
         }
+
         // A sink reports this itself.
         let largest = group.before_start.iter().max_by_key(|(_, missed)| *missed);
         if let Some((at, missed)) = largest.filter(|_| !group.id.starts_with(SINK_PREFIX)) {
@@ -61,6 +64,7 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
                     "has missed records that were deleted before it read them",
                 ),
             };
+
             let what = format!(
                 "{lost}: {} in {}-{}",
                 counted(missed.unsigned_abs(), "offset"),
@@ -71,6 +75,7 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
             let next_step = reset(&mut group.before_start.iter().map(|(at, _)| at), effect);
             add(findings, severity, &subject, what, next_step);
         }
+
         if group.lag > 0 && group.is_idle() {
             let what = format!(
                 "has no members and a lag of {}",

@@ -110,6 +110,7 @@ impl<'a> ReplicaCheck<'a> {
                 (Severity::Warning, "do not have all their replicas in sync")
             }
         };
+
         let first = format!("{}-{}", affected[0].topic.name, affected[0].partition.index);
         let (subject, what) = match affected {
             [only] => (first, only.what.clone()),
@@ -118,6 +119,7 @@ impl<'a> ReplicaCheck<'a> {
                 of_many.to_owned(),
             ),
         };
+
         let next_step = match problem {
             Problem::Offline => self.advice_for_offline(affected),
             Problem::UnderMinIsr | Problem::UnderReplicated => self.advice_for_lagging(affected),
@@ -144,12 +146,14 @@ impl<'a> ReplicaCheck<'a> {
             ),
             _ => "--all-topic-partitions".to_owned(),
         };
+
         let Some(address) = running.first().and_then(|id| self.running.get(id)) else {
             return format!(
                 "start these brokers again: {}; one with a new disk begins without its records",
                 ids(down)
             );
         };
+
         let first = match down.is_empty() {
             true => format!(
                 "these brokers run, so look for offline log directories and errors in their logs: {}",
@@ -180,6 +184,7 @@ impl<'a> ReplicaCheck<'a> {
                 }
             }
         }
+
         let start = (!down.is_empty()).then(|| format!("start these brokers again: {}", ids(down)));
         let wait = (!behind.is_empty()).then(|| {
             format!(

@@ -62,6 +62,7 @@ pub(crate) fn gaps(state: &ClusterState) -> Vec<Finding> {
             next_step,
         );
     }
+
     for (what, operation, resource) in &state.denied {
         let next_step =
             format!("an administrator can run `mainstem acl allow USER {operation} {resource}`");
@@ -159,6 +160,7 @@ fn topics(state: &ClusterState, findings: &mut Vec<Finding>) {
                 .for_each(|node| *replicas.entry(node.0).or_default() += 1);
             replica_check.add(topic, partition, min_isr);
         }
+
         replication(state, topic, min_isr, findings);
         if setting("unclean.leader.election.enable").is_some_and(|value| value == "true") {
             let next_step = format!(
@@ -169,6 +171,7 @@ fn topics(state: &ClusterState, findings: &mut Vec<Finding>) {
             add(findings, Severity::Warning, subject, what, next_step);
         }
     }
+
     findings.extend(replica_check.findings());
     for (broker, count) in replicas
         .into_iter()
@@ -211,6 +214,7 @@ fn replication(
     let internal = coordinators::INTERNAL_TOPICS
         .iter()
         .find(|(name, _)| *topic.name == **name);
+
     if let Some((_, users)) = internal.filter(|_| replicas < SAFE_REPLICAS.min(brokers)) {
         let what = format!(
             "has {has} in a cluster of {brokers} brokers, so the loss of one broker can stop {users}"
@@ -258,6 +262,7 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
                 continue;
             }
         };
+
         for dir in dirs {
             let subject = format!("broker {broker}: {}", dir.path);
             if let Some(error) = &dir.error {
@@ -271,6 +276,7 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
                 );
                 continue;
             }
+
             let (Some(total), Some(usable)) = (dir.total, dir.usable) else {
                 continue;
             };
@@ -311,6 +317,7 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
             next_step,
         );
     }
+
     let has_compacted_topics = state.topics.iter().any(|topic| state.is_compacted(topic));
     for cleaner in &state.cleaners {
         if let Some(setting) = cleaner.off.filter(|_| has_compacted_topics) {
@@ -326,6 +333,7 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
                 next_step,
             );
         }
+
         for problem in &cleaner.problems {
             let mut words = problem.splitn(3, ' ');
             let (Some(partition), Some(kind), Some(rest)) =
@@ -333,6 +341,7 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
             else {
                 continue;
             };
+
             let (what, next_step) = match (kind, rest.parse::<u64>()) {
                 ("late", Ok(seconds)) => (
                     format!(
@@ -368,6 +377,7 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
             next_step,
         );
     }
+
     let Some(quorum) = &state.quorum else { return };
     let Some(leader) = quorum.leader else { return };
     let end = quorum
@@ -375,6 +385,7 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
         .iter()
         .find(|voter| voter.id == leader)
         .and_then(|voter| voter.log_end_offset);
+
     // The leader remembers a broker that was removed for some minutes. Nothing depends on it, or on a controller that does not vote.
     let observers = quorum.observers.iter().filter(|observer| {
         state
@@ -382,6 +393,7 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
             .iter()
             .any(|broker| broker.id == observer.id.0)
     });
+
     for replica in quorum.voters.iter().chain(observers) {
         let subject = format!("node {} of the metadata quorum", replica.id);
         let lag = end
@@ -396,6 +408,7 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
                 "see the log of the node",
             );
         }
+
         let Some(fetched) = replica.last_fetch_ms.filter(|_| replica.id != leader) else {
             continue;
         };

@@ -66,12 +66,14 @@ impl ClusterState {
             ..Self::default()
         };
         state.now_ms = Timestamp::now().as_millisecond();
+
         if areas
             .iter()
             .any(|area| matches!(area, Area::Partitions | Area::Activity))
         {
             state.topics = cluster.all_topics().await?;
         }
+
         let reachable: Vec<NodeId> = state.running_brokers().into_keys().collect();
         for area in areas {
             match area {
@@ -136,6 +138,7 @@ impl ClusterState {
             error,
             Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. }
         ) || error.code().is_some_and(|code| absent.contains(&code));
+
         if is_denial(error) {
             self.denied.insert(check);
         } else if !is_absent {
@@ -292,10 +295,12 @@ async fn brokers(admin: &Admin) -> Result<Vec<BrokerState>, Error> {
             }
         }));
     }
+
     let mut brokers = Vec::new();
     while let Some(attempt) = attempts.join_next().await {
         brokers.extend(attempt.ok());
     }
+
     brokers.cold_sort_by_key(|broker| broker.id);
     Ok(brokers)
 }
@@ -335,6 +340,7 @@ impl ClusterState {
             names: Some(names),
             ..DescribeConfigsOptions::default()
         };
+
         for (resource, entries) in admin.describe_configs(&resources, &options).await {
             if let Err(error) = &entries {
                 self.note_error(
@@ -397,6 +403,7 @@ impl ClusterState {
                 .value
                 .as_deref()
         };
+
         let lines = |name: &str| value(name).unwrap_or_default().lines().map(str::to_owned);
         let off = TURNED_OFF.iter().find(|(key, off, _)| {
             value(key).is_some_and(|value| value.trim().eq_ignore_ascii_case(off))

@@ -105,6 +105,7 @@ fn quorum(leader: Option<i32>, log_end_offset: i64, last_fetch_ms: i64) -> Clust
         last_fetch_ms: Some(last_fetch_ms),
         last_caught_up_ms: None,
     };
+
     let quorum = Quorum {
         leader: leader.map(NodeId),
         leader_epoch: 1,

@@ -74,6 +74,7 @@ pub(super) fn finding(broker: i32, kind: &str, words: &[&str]) -> Option<Finding
                     "put the object back",
                 ),
             };
+
             let next_step = format!(
                 "consumers stop there; {repair}, or move each group with `mainstem group reset GROUP --topic {} --to-offset {to} --execute`, or delete the records before {to}",
                 word(&format!("{topic}:{index}"))

@@ -55,6 +55,7 @@ pub async fn bundle(platform: &Platform, report: &Report) -> Value {
         bundle[server.part.name()][&server.name] =
             section(Box::pin(server_state(platform, server))).await;
     }
+
     // It comes last, because a broker without a controller holds this request and all later ones.
     bundle["quorum"] = section(Box::pin(quorum(&platform.cluster))).await;
     bundle
@@ -91,6 +92,7 @@ async fn layout(cluster: &Cluster) -> Section {
         });
         (topic.name.to_string(), Value::from_iter(partitions))
     });
+
     let brokers = brokers
         .iter()
         .map(|it| json!({ "id": it.id.0, "address": it.address.to_string(), "fenced": it.fenced }));
@@ -148,6 +150,7 @@ async fn settings(cluster: &Cluster) -> Section {
             .keys()
             .map(|id| Resource::Broker(id.to_string())),
     );
+
     let mut all = json!({});
     for (resource, entries) in Admin::new(cluster)
         .describe_configs(&resources, &DescribeConfigsOptions::default())
@@ -162,6 +165,7 @@ async fn settings(cluster: &Cluster) -> Section {
             |error| json!({ "missing": error.to_string() }),
             |_| json!({}),
         );
+
         for entry in entries
             .into_iter()
             .flatten()
@@ -228,6 +232,7 @@ async fn server_state(platform: &Platform, server: &Server) -> Section {
         }
         _ => {}
     }
+
     if let Some(metrics) = server
         .get("/metrics")
         .await

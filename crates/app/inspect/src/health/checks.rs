@@ -195,6 +195,7 @@ async fn check_area(
             .map(problem),
     );
     problems.extend(gaps(&state).into_iter().map(problem).map(Problem::unknown));
+
     // That check waits on purpose, so it must not count as overdue.
     let is_absent = area == Area::Rebalances && problems.is_empty();
     Ok((!is_absent).then(|| Observation {
@@ -209,6 +210,7 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
     if health.status.is_server_error() {
         return Ok(vec![not_ready(server, &message_of(&health))].into());
     }
+
     let mut listed = server.get("/connectors?expand=status").await?;
     // An outage of the Java worker must not hide the state of the other connectors.
     let outage = listed.status.is_server_error().then(|| message_of(&listed));
@@ -216,6 +218,7 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
     if outage.is_some() {
         listed = server.get("/connectors?expand=status&java=false").await?;
     }
+
     let listed = json_of(&listed)?;
     let listed = listed
         .as_object()
@@ -227,6 +230,7 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
         .filter(|task| connectors::runs_elsewhere(task));
     let mut workers = Vec::from_iter(remote.filter_map(|task| task["worker_id"].as_str()));
     let mut groups = Vec::new();
+
     if !workers.is_empty() {
         groups = timeout(LOOKUP_TIMEOUT, server_groups(&platform.cluster))
             .await
@@ -234,12 +238,14 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
             .and_then(Result::ok)
             .unwrap_or_default();
     }
+
     let now_ms = Timestamp::now().as_millisecond();
     let mut problems = Vec::from_iter(
         statuses
             .iter()
             .flat_map(|status| connectors::problems(status, &groups, now_ms)),
     );
+
     if let Some(message) = outage {
         let what = format!("cannot list its Java connectors: {message}");
         let next_step = "see the log of the Java worker";
@@ -251,12 +257,14 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
             next_step,
         ));
     }
+
     workers.retain(|worker| {
         !platform
             .servers
             .iter()
             .any(|it| it.name.split('/').nth(2) == Some(*worker))
     });
+
     if !workers.is_empty() {
         let what = "has tasks on other workers, whose skipped records and warnings are not checked";
         let next_step = "see the metrics of those workers, or run `mainstem doctor` with `--connect URL` for each";
@@ -268,6 +276,7 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
             next_step,
         ));
     }
+
     let owners = statuses
         .iter()
         .filter_map(|status| status["connector"]["worker_id"].as_str());
@@ -284,6 +293,7 @@ async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
     {
         return Ok(vec![not_ready(server, reason)].into());
     }
+
     let now_ms = Timestamp::now().as_millisecond();
     let problems = Vec::from_iter(
         server
@@ -292,6 +302,7 @@ async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
             .iter()
             .flat_map(|query| queries::problems(query, now_ms)),
     );
+
     let mut observation = Observation::from(problems);
     if !observation.problems.is_empty()
         && let Ok(info) = server.get("/info").await.and_then(|it| json_of(&it))
@@ -310,14 +321,17 @@ async fn check_registry(server: &Server) -> Result<Vec<Problem>, CheckError> {
     if ready.status.is_server_error() {
         return Ok(vec![not_ready(server, &message_of(&ready))]);
     }
+
     if ready.status != StatusCode::OK {
         // Other registries have neither this probe nor the metrics.
         return json_of(&server.get("/subjects?limit=1").await?).map(|_| Vec::new());
     }
+
     let metrics = server.get("/metrics").await?;
     if metrics.status != StatusCode::OK {
         json_of(&metrics)?;
     }
+
     Ok(registry::problems(
         &server.subject(),
         server.origin,

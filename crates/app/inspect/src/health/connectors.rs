@@ -31,6 +31,7 @@ pub fn trace_summary(trace: &str) -> String {
         .chain(causes)
         .collect::<Vec<_>>()
         .join(": ");
+
     match trace
         .lines()
         .skip(1)
@@ -105,6 +106,7 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
             ));
         }
     };
+
     for task in [&status["connector"]].into_iter().chain(tasks) {
         if let Some((severity, what, next_step)) = fault(task, &name, groups) {
             add(severity, &what, &next_step);
@@ -117,6 +119,7 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
             );
         }
     }
+
     match status["connector"]["state"].as_str() {
         Some(state @ ("PAUSED" | "STOPPED")) => {
             add(
@@ -134,6 +137,7 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
         }
         _ => {}
     }
+
     let numbers = |key: &'static str| {
         tasks
             .iter()

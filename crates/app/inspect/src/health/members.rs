@@ -35,6 +35,7 @@ impl ServerGroup {
             )
             .ok();
         }
+
         let member: Value = serde_json::from_slice(metadata).ok()?;
         let host = member["host"].as_str()?;
         let port = member["port"].as_u64()?;
@@ -74,6 +75,7 @@ pub async fn server_groups(cluster: &Cluster) -> Result<Vec<ServerGroup>, Error>
     if let Some((_, error)) = listed.failed.into_iter().next() {
         return Err(error);
     }
+
     let mut groups = Vec::new();
     for group in listed.found {
         let Some(part) = part_of(&group) else {
@@ -82,6 +84,7 @@ pub async fn server_groups(cluster: &Cluster) -> Result<Vec<ServerGroup>, Error>
         let coordinator = Box::pin(admin.describe_group(&group.group_id))
             .await?
             .coordinator;
+
         // The admin client does not return the metadata of members.
         let request = DescribeGroupsRequest {
             groups: vec![group.group_id.clone().into()],
@@ -94,6 +97,7 @@ pub async fn server_groups(cluster: &Cluster) -> Result<Vec<ServerGroup>, Error>
             .await?
             .groups
             .pop();
+
         if let Some(described) = described.filter(|described| !described.members.is_empty()) {
             let urls = described
                 .members

@@ -49,6 +49,7 @@ async fn statuses(cluster: &Cluster, topic: &Topic) -> Result<Vec<Value>, Error>
     };
     let mut consumer = Consumer::new(cluster, config);
     consumer.assign(&starts, End::Latest).await?;
+
     while !consumer.is_finished() {
         let Some(batch) = consumer.poll(Duration::from_millis(100)).await? else {
             continue;
@@ -81,6 +82,7 @@ pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) 
             next_step,
         ))
     };
+
     let in_state = |state: &'static str| {
         statuses
             .iter()
@@ -100,6 +102,7 @@ pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) 
             ),
         };
     }
+
     let is_own = |group: &ServerGroup| {
         group.id.strip_suffix(MIRROR_SUFFIX) == Some(source)
             || statuses
@@ -107,6 +110,7 @@ pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) 
                 .filter_map(|status| status["worker_id"].as_str())
                 .any(|id| group.has_worker(id))
     };
+
     if !groups.iter().any(is_own) {
         // A mirror that is stopped in order gives up its tasks.
         let severity = if in_state("RUNNING").next().is_some() {
@@ -119,6 +123,7 @@ pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) 
         );
         return problem(severity, "does not run", &next_step);
     }
+
     let trace = in_state("RUNNING").find_map(|status| status["trace"].as_str())?;
     problem(
         Broken,

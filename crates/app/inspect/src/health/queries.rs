@@ -26,6 +26,7 @@ pub(super) fn problems(query: &Value, now_ms: i64) -> Vec<Problem> {
             next_step,
         ));
     };
+
     let is =
         |state: &str| query["state"] == state || query["statusCount"][state].as_u64() > Some(0);
     if is("ERROR") || is("UNRESPONSIVE") {
@@ -58,6 +59,7 @@ pub(super) fn problems(query: &Value, now_ms: i64) -> Vec<Problem> {
             &format!("if this lasts, see the watermarks in `EXPLAIN {id};`"),
         );
     }
+
     let counts = query["recordErrors"].as_object().into_iter().flatten();
     let counts = counts.filter(|(_, count)| count.as_u64() > Some(0));
     let counts = Vec::from_iter(counts.map(|(kind, count)| format!("{count} {kind}")));

@@ -14,6 +14,7 @@ pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Prob
                 .ok()
         })
     };
+
     let mut problems = Vec::new();
     let mut add = |severity, what: &str, next_step| {
         problems.push(Problem::new(
@@ -24,6 +25,7 @@ pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Prob
             next_step,
         ));
     };
+
     // The registry of `mainstem dev` holds no election before its first write.
     if value("leader_known") == Some(0) && origin != Origin::Dev && value("subjects") > Some(0) {
         add(
@@ -32,6 +34,7 @@ pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Prob
             "check that a server with `leader.eligibility=true` runs",
         );
     }
+
     if value("topic_losses_total") > Some(0) {
         add(
             Warning,
@@ -39,6 +42,7 @@ pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Prob
             "restore the missing schemas with their ids from a backup; a restart then ends this finding",
         );
     }
+
     if let Some(count @ 1..) = value("skipped_records_total") {
         add(
             Note,

@@ -118,6 +118,7 @@ impl CheckState {
             }
             _ => (self.usual_duration() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE),
         };
+
         let is_due = !self.is_running() && self.ended.is_none_or(|ended| now >= ended + pause);
         if is_due {
             self.running_since = Some(now);
@@ -168,6 +169,7 @@ impl CheckState {
         } else {
             return None;
         };
+
         let next_step = "if this lasts, check that all servers run and can be reached";
         Some(Problem::new(self.part, severity, &self.subject, &what, next_step).unknown())
     }
@@ -202,9 +204,11 @@ pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
             all.push((problem, &check.observation.cluster_ids));
         }
     }
+
     all.cold_sort_by_key(|(problem, _)| {
         (problem.finding.severity, problem.status, problem.is_stale)
     });
+
     // The workers of one cluster report the same failures. Servers that have names instead of URLs are different clusters.
     let mut clusters: BTreeMap<String, Vec<&BTreeSet<String>>> = BTreeMap::new();
     let key = |problem: &Problem| format!("{} {}", problem.finding.subject, problem.finding.what);
@@ -222,6 +226,7 @@ pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
         }
         report.findings.push(problem);
     }
+
     for problem in &mut report.findings {
         if let Some(server) = &problem.server
             && clusters

@@ -153,12 +153,14 @@ impl Server {
             };
             Ok(request.send().await?)
         };
+
         let late = |_| {
             Err(CheckError::Unreachable(format!(
                 "a request has timed out after {} s",
                 TIMEOUT.as_secs()
             )))
         };
+
         match tokio::time::timeout(TIMEOUT, exchange)
             .await
             .unwrap_or_else(late)

@@ -40,6 +40,7 @@ fn a_part_without_a_current_result_is_unknown() {
             report.findings.iter().any(|it| it.is_stale),
         )
     };
+
     let found = || {
         let problems = vec![Problem::new(Part::Brokers, Severity::Note, "a", "b", "c")];
         Ok(Some(Observation {
@@ -48,6 +49,7 @@ fn a_part_without_a_current_result_is_unknown() {
             ..Observation::default()
         }))
     };
+
     let mut state = CheckState::new(Part::Brokers, "the cluster".to_owned(), true);
     assert!(state.start_if_due(at(0)) && !state.start_if_due(at(0)));
     assert_eq!(seen(&state, 0), (Unknown, 0, false));
@@ -94,11 +96,13 @@ fn the_report_changes_when_the_next_check_becomes_overdue() {
         assert!(state.start_if_due(at(10_000)));
         state
     });
+
     let left = |ms| results::time_until_overdue(&checks, at(ms)).map(|left| left.as_millis());
     assert_eq!(
         [left(12_000), left(12_500), left(13_000)],
         [Some(300), Some(200), None]
     );
+
     let status = |ms| results::report(&checks, at(ms)).parts[&Part::Brokers];
     assert_eq!([status(12_299), status(12_300)], [Healthy, Unknown]);
 }
@@ -121,6 +125,7 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
         Broken,
         "has stopped at a loss of data: gap",
     );
+
     let waiting = |health| {
         of(json!({ "state": "RUNNING", "health": health, "waits_for": "another attempt" }))
     };
@@ -134,12 +139,14 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
         Broken,
         "gets no work done: waits for another attempt",
     );
+
     let skipped = |at| of(json!({ "progress": { "dropped_records": 1, "last_error_ms": at } }));
     check(&skipped(NOW_MS), Warning, "has skipped records: 2 records");
     check(&skipped(1), Healthy, "has skipped records: 2 records");
     let on = |worker| of(json!({ "state": "RUNNING", "health": "unknown", "worker_id": worker }));
     check(&on("b:1"), Broken, "has lost its worker: b:1");
     assert!(on("a:1").is_empty());
+
     let gone = json!({ "state": "UNASSIGNED", "worker_id": "b:1", "trace": "the worker b:1 is gone; wait" });
     check(&of(gone), Broken, "has lost its worker: b:1");
     check(&of(json!({ "warnings": ["gap"] })), Warning, "warns: gap");
@@ -163,6 +170,7 @@ fn queries_and_registries_say_what_stops_them() {
         Broken,
         "gets no work done: waits for it",
     );
+
     let late = json!({ "recordErrors": { "late": 2, "failed": 0 }, "lastRecordErrorMs": NOW_MS });
     check(&of(late), Warning, "could not process some records: 2 late");
     let metrics = "mainstem_registry_leader_known 0\nmainstem_registry_subjects 1\n";
@@ -197,6 +205,7 @@ fn causes_and_bundles_have_no_secrets() {
         .cause(),
         "has N of them"
     );
+
     let config = json!({ "topics": "orders", "headers": "Key: hunter2" });
     let expanded =
         json!({ "info": { "config": config }, "status": { "tasks": [{ "trace": "hunter2" }] } });
@@ -221,6 +230,7 @@ fn equal_findings_are_merged_only_within_a_cluster() {
             "restart",
         );
         problem.server = Some(url.to_owned());
+
         let mut state = CheckState::new(Part::Connectors, url.to_owned(), true);
         state.end(
             now,
@@ -231,6 +241,7 @@ fn equal_findings_are_merged_only_within_a_cluster() {
         );
         state
     });
+
     let steps = |checks| {
         Vec::from_iter(
             results::report(checks, now)

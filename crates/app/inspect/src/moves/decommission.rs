@@ -18,6 +18,7 @@ pub(super) async fn run(
             .any(|id| cluster.partitions_on(*id).next().is_some())
     };
     let mut cluster = cluster.clone();
+
     // Topics that are created meanwhile can get replicas on these brokers, so one plan may not be enough.
     loop {
         mark(runner, &cluster, &brokers, DRAINING, ON).await?;
@@ -36,9 +37,11 @@ pub(super) async fn run(
                 break;
             }
         }
+
         runner.wait([]).await;
         plan = feasible_plan(&cluster, &runner.goal)?;
     }
+
     for id in brokers {
         runner.unregister(id).await?;
     }

@@ -29,6 +29,7 @@ pub(super) async fn enter(
         }
         runner.mark(node, MAINTENANCE, ON).await?;
     }
+
     let start = Instant::now();
     loop {
         let mut cluster = runner.cluster().await?;
@@ -37,6 +38,7 @@ pub(super) async fn enter(
             runner.execute(plan).await?;
             cluster = runner.cluster().await?;
         }
+
         let is_overdue = start.elapsed() >= runner.options.timeout;
         let reason = match risks(&runner.observer, &cluster, node).await {
             Err(error) if is_transient(&error) && !is_overdue => {
@@ -73,6 +75,7 @@ pub(super) async fn risks(
             .and_then(|entry| entry.value.as_ref()?.trim().parse().ok())
             .unwrap_or(1)
     };
+
     let mut risks = risks_of_stopping(node, cluster, &voters, min_in_sync);
     risks.cold_sort_by_key(|risk| !risk.is_permanent());
     Ok(risks)
@@ -107,12 +110,15 @@ pub(super) async fn leave(runner: &mut Runner<'_>, node: NodeId) -> Result<(), E
             .wait([format!("node {node} is not back yet: {reason}")])
             .await;
     };
+
     if !cluster.is_alive(node) {
         // A controller without the broker role has no mark and no leaders.
         return Ok(());
     }
+
     runner.goal.restore = former_orders(&cluster, node);
     runner.execute(plan(&cluster, &runner.goal)).await?;
+
     // The marks go last, so that the same command continues after an interruption.
     runner.mark(node, MAINTENANCE, None).await?;
     runner.mark(node, FORMER_ORDERS, None).await
@@ -133,6 +139,7 @@ async fn lack(
     if is_broker && !cluster.is_alive(node) {
         return Ok(Some("its broker is not running"));
     }
+
     let lags = |partition: &balance::Partition| {
         partition.leader.is_some()
             && !partition.isr.contains(&node)
@@ -144,6 +151,7 @@ async fn lack(
     {
         return Ok(Some("some of its replicas are not in sync"));
     }
+
     match observer.voters(cluster).await {
         Ok(voters) => {
             Ok((voters.get(&node) == Some(&false)).then_some("its controller has not caught up"))

@@ -68,6 +68,7 @@ impl Observer {
                 );
             }
         }
+
         for (at, moving) in reassignments {
             if let Some(partition) = cluster.partitions.get_mut(&PartitionId {
                 topic: at.topic,
@@ -112,6 +113,7 @@ impl Observer {
             .admin
             .describe_configs(&resources, &only(&[MAINTENANCE, FORMER_ORDERS, DRAINING]))
             .await;
+
         for (id, (_, entries)) in ids.into_iter().zip(described) {
             let Some(entries) = responded(cluster, id, entries)? else {
                 continue;
@@ -123,14 +125,17 @@ impl Observer {
                     .value
                     .as_deref()
             };
+
             let broker = cluster.brokers.entry(id).or_default();
             (broker.in_maintenance, broker.is_draining) =
                 (is_on(&entries, MAINTENANCE), is_on(&entries, DRAINING));
+
             // A broker that does not know the mark may have refused it.
             let may_be_in_maintenance = broker.in_maintenance || value(MAINTENANCE).is_none();
             broker.former_orders = may_be_in_maintenance
                 .then(|| ReplicaOrders::parse(value(FORMER_ORDERS).unwrap_or_default()));
         }
+
         for (id, broker) in &mut cluster.brokers {
             broker.is_draining |= self.draining.contains(id);
             if let Some((_, in_maintenance)) = self.maintenance.filter(|(node, _)| node == id) {
@@ -146,6 +151,7 @@ impl Observer {
             Err(Error::UnsupportedApi { .. }) => return Ok(Voters::new()),
             described => described?,
         };
+
         // The leader's clock, which may differ from the one here.
         let now = quorum
             .voters
@@ -162,6 +168,7 @@ impl Observer {
                     .is_some_and(|end| quorum.high_watermark - end <= MAX_VOTER_LAG);
             is_following || quorum.leader == Some(voter.id)
         };
+
         // A node of both roles that has just been stopped was heard of a moment ago. Its broker shows that it is gone.
         let is_running = |id: &NodeId| {
             cluster.brokers.get(id).is_none_or(|broker| broker.is_alive)
@@ -241,6 +248,7 @@ fn disks(directories: &[LogDir]) -> Vec<Disk> {
             free: 0,
         }];
     }
+
     let volumes: BTreeSet<_> = usable
         .iter()
         .filter_map(|found| found.total.zip(found.usable))

@@ -169,6 +169,7 @@ impl<'a> Runner<'a> {
                 }
                 Err(error) => return Err(error),
             }
+
             let is_waiting =
                 step.start.is_empty() && (step.elect.is_empty() || !step.pauses.is_empty());
             if is_waiting && stalled >= self.options.timeout {
@@ -177,17 +178,20 @@ impl<'a> Runner<'a> {
                     pause: step.pauses.first().cloned(),
                 });
             }
+
             if stalled >= SLOW && reasons.is_empty() {
                 reasons.push(
                     "the new replicas do not catch up; producers may write faster than the throttle allows"
                         .to_owned(),
                 );
             }
+
             if !step.start.is_empty() {
                 self.interval = MIN_INTERVAL;
             }
             self.wait(reasons).await;
         }
+
         let total = &mut self.total;
         let done = execution.progress();
         total.moves += done.moves;
@@ -220,6 +224,7 @@ impl<'a> Runner<'a> {
                     .map_err(Error::Throttle)?,
             }
         }
+
         self.start(&step.start).await?;
         let due: Vec<TopicPartition> = step.elect.iter().map(at).collect();
         let harmless = [
@@ -242,6 +247,7 @@ impl<'a> Runner<'a> {
                 .collect_map();
             let admin = &self.observer.admin;
             let may_change = changes_factor || !self.can_guard_factor;
+
             match first_failure(admin.alter_reassignments(&targets, may_change).await, &[]) {
                 // Before Kafka 4.1, the request cannot even be written.
                 Err(error)
@@ -274,6 +280,7 @@ pub async fn cancel(admin: &Admin, brokers: &BTreeSet<NodeId>) -> Result<usize, 
             Some(_) => {}
         }
     }
+
     let mut cancelled = Vec::new();
     for (id, partition) in cluster
         .partitions
@@ -286,6 +293,7 @@ pub async fn cancel(admin: &Admin, brokers: &BTreeSet<NodeId>) -> Result<usize, 
             partition.removing.clear();
         }
     }
+
     cancel_reassignments(admin, &cancelled).await?;
     Throttles::read(&observer, &cluster, None)
         .await?

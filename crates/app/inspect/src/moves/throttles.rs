@@ -41,6 +41,7 @@ impl Throttles {
                 .and_then(|entry| entry.value.clone())
                 .unwrap_or_default()
         };
+
         let lists = settings.iter().map(|(topic, entries)| {
             (
                 topic.as_str().into(),
@@ -87,12 +88,14 @@ impl Throttles {
             return Ok(());
         }
         self.set_lists(Lists::new()).await?;
+
         let changes = RATES.map(|name| ConfigChange::Delete(name.to_owned()));
         self.limited.clear();
         let results = self
             .admin
             .alter_configs(&for_brokers(&alive(cluster), &changes), false)
             .await;
+
         // A broker that has just stopped keeps its rate, which limits nothing without the lists.
         results
             .into_iter()
@@ -116,6 +119,7 @@ impl Throttles {
                 )
             })
             .collect();
+
         for (_, result) in self.admin.alter_configs(&requests, false).await {
             result.or_else(|error| {
                 if is_deleted(&error) {
@@ -125,6 +129,7 @@ impl Throttles {
                 }
             })?;
         }
+
         for (topic, changes) in changes {
             let lists = self.lists.entry(topic).or_default();
             for (name, value) in changes {

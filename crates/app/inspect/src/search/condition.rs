@@ -172,12 +172,14 @@ impl Condition {
                 let second = part.evaluate(&Documents::new(&subject), &mut self.scratch);
                 outcome = std::cmp::min_by_key(outcome, second, Outcome::defects);
             }
+
             self.scratch.log.clear();
             outcome.result.unwrap_or_else(|reason| {
                 misfit = Some(reason);
                 None
             })
         });
+
         if let Some(reason) = misfit.filter(|_| result.is_none()) {
             self.misfits.get_or_insert((0, reason)).0 += 1;
         }
@@ -229,6 +231,7 @@ fn parse_expression(text: &str) -> Result<Expression> {
             text.len()
         )));
     }
+
     let text = text.trim().trim_end_matches(';');
     let has_keyword = text
         .get(..6)
@@ -245,6 +248,7 @@ fn parse_expression(text: &str) -> Result<Expression> {
              field that is named like a word of SQL as `value.size`"
         ))
     })?;
+
     let query = match &statements[..] {
         [only] => Some(&only.statement),
         _ => None,
@@ -299,6 +303,7 @@ impl Part {
             }
             Some(column)
         });
+
         let of_times =
             times::comparison(&expression).filter(|_| references.iter().all(Reference::is_content));
         match unknown {
@@ -323,6 +328,7 @@ impl Part {
                 .and_then(times::sortable);
             (kind, time.map_or(value, |time| Value::from(time.as_str())))
         };
+
         let mut row: Vec<Typed> = self.references.iter().map(read).collect();
         for ((kind, _), (was_missing, was_there)) in row.iter().zip(&mut self.seen) {
             *(if kind.is_some() {
@@ -331,12 +337,14 @@ impl Part {
                 was_missing
             }) = true;
         }
+
         let mut index = self.program(&row);
         if self.programs[index].1.is_err() {
             // Keys and headers are text, and so are decimals in some formats.
             row = row.into_iter().map(reference::as_number).collect();
             index = self.program(&row);
         }
+
         let missing_fields = row.iter().filter(|(kind, _)| kind.is_none()).count();
         let values: Vec<Value> = row.into_iter().map(|(_, value)| value).collect();
         let result = match &self.programs[index].1 {
@@ -363,6 +371,7 @@ impl Part {
         {
             return index;
         }
+
         if self.programs.len() >= MAX_PROGRAMS {
             self.programs.clear();
         }
@@ -378,6 +387,7 @@ impl Part {
             );
             let program =
                 program.map_err(|error| error.message.replace('`', "").replace('\n', " "))?;
+
             match &program.kind {
                 Some(SqlType::Boolean) | None => Ok(program),
                 Some(kind) => Err(format!(
@@ -386,6 +396,7 @@ impl Part {
                 )),
             }
         };
+
         let first = compile_with(&NULL_TYPES[0]);
         let program = NULL_TYPES[1..]
             .iter()

@@ -100,6 +100,7 @@ async fn a_move_onto_a_full_disk_is_cancelled_and_resumed_when_there_is_room() {
     interrupt(&nodes, Operation::Balance).await;
     let mut full = slow();
     (full.limits.min_free, full.timeout) = (Some(u64::MAX), Duration::from_millis(500));
+
     let ended = nodes
         .propose(Operation::Balance, full)
         .await
@@ -111,6 +112,7 @@ async fn a_move_onto_a_full_disk_is_cancelled_and_resumed_when_there_is_room() {
         "nothing has moved for 500ms: broker 3 has too little free disk space",
     );
     nodes.until_replicas(&[(1, 3), (2, 3), (3, 0)]).await;
+
     let refusal = nodes
         .propose(decommission(2), full)
         .await
@@ -149,6 +151,7 @@ async fn brokers_are_removed_whether_they_run_or_are_gone() {
     nodes.run(decommission(3)).await.unwrap();
     nodes.stop(3).await;
     nodes.until_replicas(&[(1, 3), (2, 3)]).await;
+
     let too_few =
         "partition t-0 needs 2 replicas, and only 1 would be possible (and 2 more partitions)";
     check_refusal(nodes.run(decommission(2)).await, too_few);
@@ -167,12 +170,14 @@ async fn brokers_are_removed_whether_they_run_or_are_gone() {
     nodes.run(decommission(2)).await.unwrap();
     nodes.stop(2).await;
     nodes.until_replicas(&[(1, 3)]).await;
+
     for partition in 0..3 {
         assert_eq!(
             nodes.brokers[&1].connect().read("t", partition, 0),
             [(0, "x".repeat(10))]
         );
     }
+
     check_refusal(
         nodes.run(decommission(1)).await,
         "no other broker is available",
@@ -190,12 +195,14 @@ async fn a_broker_that_was_removed_joins_again_without_its_marks() {
                 .await;
         }
     }
+
     nodes.stop(3).await;
     nodes
         .run(Operation::Decommission([NodeId(2), NodeId(3)].into()))
         .await
         .unwrap();
     nodes.stop(2).await;
+
     for id in [2, 3] {
         nodes.add(id).await;
         nodes
@@ -207,6 +214,7 @@ async fn a_broker_that_was_removed_joins_again_without_its_marks() {
             })
             .await;
     }
+
     nodes.run(Operation::Balance).await.unwrap();
     nodes.until_replicas(&[(1, 1), (2, 1), (3, 1)]).await;
 }
@@ -309,6 +317,7 @@ async fn a_maintenance_shows_and_its_end_restores_leaders_that_were_uneven_on_pu
             })
             .await;
         nodes.run(Operation::EnterMaintenance(id)).await.unwrap();
+
         let marks = mainstem_inspect::marks(&nodes.admin, &[1, 2, 3].map(NodeId)).await;
         assert_eq!(marks, [(id, mainstem_inspect::Mark::Maintenance)].into());
         nodes.run(Operation::LeaveMaintenance(id)).await.unwrap();

@@ -39,6 +39,7 @@ impl Nodes {
             ("replica.fetch.wait.max.ms", "50"),
             ("mainstem.durability", "os"),
         ];
+
         let listeners = format!("CONTROLLER://{address}");
         let id = CONTROLLER.to_string();
         let own = [
@@ -105,6 +106,7 @@ impl Nodes {
             .create_topic(&topic, CreateOptions::default())
             .await
             .unwrap();
+
         for broker in self.brokers.values() {
             testkit::eventually("each broker knows the topic", || {
                 let request = protocol::MetadataRequest {
@@ -204,6 +206,7 @@ impl Nodes {
             if names.len() == expected {
                 return;
             }
+
             assert!(Instant::now() < deadline, "{names:?}");
             sleep(Duration::from_millis(20)).await;
         }

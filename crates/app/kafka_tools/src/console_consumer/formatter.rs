@@ -35,6 +35,7 @@ impl Formatter {
         if class == REMOTE {
             return Ok(Self::Remote);
         }
+
         let of_tools = class.strip_prefix("org.apache.kafka.tools.consumer.");
         let of_mirror = class.strip_prefix("org.apache.kafka.connect.mirror.formatters.");
         match of_tools {
@@ -43,6 +44,7 @@ impl Formatter {
             Some("NoOpMessageFormatter") => return Ok(Self::Nothing),
             _ => {}
         }
+
         let coordinator = of_tools.and_then(Coordinator::named).map(Self::Coordinator);
         let mirror = || of_mirror.and_then(Mirror::named).map(Self::Mirror);
         coordinator.or_else(mirror).ok_or_else(|| class.to_owned())

@@ -81,6 +81,7 @@ pub(crate) fn rename(args: &mut Arguments, renamed: &[(&'static str, &'static st
             "Options --{old} and --{new} cannot be specified together."
         )));
     }
+
     for (old, new) in renamed {
         if args.renamed(old, new) {
             tell!(

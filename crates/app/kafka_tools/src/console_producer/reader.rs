@@ -67,6 +67,7 @@ impl LineReader {
             text(names[2], ":"),
             text(names[3], "\t"),
         ];
+
         for (first, second, same) in [
             (names[0], names[1], delimiter == between),
             (names[0], names[2], delimiter == within),
@@ -92,6 +93,7 @@ impl LineReader {
                 return Err(format!("{first} and {second} may not be equal"));
             }
         }
+
         Ok(Self {
             key: flag("parse.key").then_some(key),
             headers: flag("parse.headers").then_some(delimiter),
@@ -171,6 +173,7 @@ impl LineReader {
                 "No header key separator found in pair '{pair}' on line number {number}"
             ));
         };
+
         let key = &pair[..at];
         let value = &pair[at + self.within_header.len()..];
         if self.is_null(key) {
@@ -179,6 +182,7 @@ impl LineReader {
                 "Header keys should not be equal to the null marker '{marker}' as they can't be null"
             ));
         }
+
         Ok(Header {
             key,
             value: Some(value).filter(|value| !self.is_null(value)),

@@ -34,6 +34,7 @@ pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String])
             answer.map_err(|error| Stop::Failed(errors::exception(&error)))?,
         );
     }
+
     let verbose = args.has("verbose");
     let mut views = Vec::new();
     for (group, description) in &by_id {
@@ -45,6 +46,7 @@ pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String])
             View::Offsets(rows(admin, group, description).await?)
         });
     }
+
     let out = &mut ForPeople::stdout();
     for (group, view) in by_id.values().zip(&views) {
         match view {
@@ -116,12 +118,14 @@ async fn rows(
         end: ends.get(at).and_then(|end| end.offset),
         owner,
     };
+
     let mut members: Vec<&GroupMember> = description
         .members
         .iter()
         .filter(|member| !member.assignment.is_empty())
         .collect();
     members.cold_sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
+
     let mut rows = Vec::new();
     for member in members {
         let owner = [
@@ -132,6 +136,7 @@ async fn rows(
         let owned: BTreeSet<&TopicPartition> = member.assignment.iter().collect_set();
         rows.extend(owned.into_iter().map(|at| row(at, Some(owner.clone()))));
     }
+
     rows.extend(
         committed
             .keys()
@@ -188,6 +193,7 @@ fn print_offsets(
         );
         cells
     };
+
     let columns = &[
         Growing("GROUP", 15),
         Growing("TOPIC", 15),
@@ -258,12 +264,14 @@ fn print_members(out: &mut impl Write, group: &GroupDescription, verbose: bool) 
     let current_width = width(20, current.iter().map(String::as_str));
     let target_width = width(20, target.iter().map(String::as_str));
     writeln!(out)?;
+
     let mut line = |id: &str, names: [&str; 4], partitions: &str, more: [&str; 5]| {
         let [member, instance, host, client] = names;
         write!(out, "{id:id_width$} {member:member_width$} ")?;
         if with_instance {
             write!(out, "{instance:instance_width$} ")?;
         }
+
         write!(
             out,
             "{host:host_width$} {client:client_width$} {partitions:15} "
@@ -292,6 +300,7 @@ fn print_members(out: &mut impl Write, group: &GroupDescription, verbose: bool) 
             "UPGRADED",
         ],
     )?;
+
     for (member, (current, target)) in members.iter().zip(current.iter().zip(&target)) {
         let instance = member.instance_id.as_deref().unwrap_or_default();
         line(
@@ -339,6 +348,7 @@ fn print_state(
         or_dash(group.assignment_epoch),
         group.members.len().to_string(),
     ];
+
     let columns = &[
         Growing("GROUP", 15),
         Growing("COORDINATOR (ID)", 25),

@@ -37,6 +37,7 @@ fn cells(line: &str) -> Option<Vec<String>> {
                 cell.push(c);
             }
         }
+
         cells.push(cell);
         match rest.next() {
             None => return Some(cells),
@@ -60,6 +61,7 @@ pub(super) fn read(text: &str, groups: &[&str]) -> Result<BTreeMap<String, NewOf
         }
         _ => None,
     };
+
     for line in lines {
         let wrong = || format!("'{line}' is not a line of a reset plan");
         let (group, (at, offset)) = match of_one_group {
@@ -111,6 +113,7 @@ mod tests {
                 Some(vec![text.to_owned(), "1".to_owned()])
             );
         }
+
         for line in ["\"a", "\"a\"b,1"] {
             assert_eq!(cells(line), None, "{line}");
         }
@@ -124,6 +127,7 @@ mod tests {
                 NewOffsets::from([(TopicPartition::new(topic, partition), offset)]),
             )])
         };
+
         for (text, groups, plan) in [
             ("t,0,5\n", &["g"][..], of("g", "t", 0, 5)),
             ("t,0,5\r\n\n", &["g"], of("g", "t", 0, 5)),
@@ -132,6 +136,7 @@ mod tests {
         ] {
             assert_eq!(read(text, groups).as_ref(), Ok(&plan), "{text}");
         }
+
         for text in ["", "t,0", "t,x,5", "t,0,5\n\nt,1,5", "t,0,5\nh,t,0,5"] {
             assert!(read(text, &["g"]).is_err(), "{text}");
         }

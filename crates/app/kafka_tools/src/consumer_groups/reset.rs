@@ -42,6 +42,7 @@ pub(crate) fn check(args: &Arguments) -> Outcome {
         ),
         _ => {}
     }
+
     for scenario in SCENARIOS {
         let others: Vec<&str> = SCENARIOS
             .iter()
@@ -86,11 +87,13 @@ pub(crate) async fn partitions(
             .map(|p| TopicPartition::new(text, p.index))
             .collect());
     };
+
     if topic.is_empty() || list.is_empty() || list.contains(':') {
         return Err(argument(format!(
             "Invalid topic arg '{text}', expected topic name and partitions"
         )));
     }
+
     let read = |partition: &str| {
         let wrong = || {
             argument(format!(
@@ -143,6 +146,7 @@ async fn reset_one(args: &Arguments, admin: &Admin, group: &str) -> Result<Offse
             args.usage_error("One of the reset scopes should be defined: --all-topics, --topic.")
         );
     }
+
     check_partitions(admin, &wanted).await?;
     let offsets = target(args, admin, group, wanted).await?;
     let offsets: Offsets = offsets
@@ -158,6 +162,7 @@ async fn reset_one(args: &Arguments, admin: &Admin, group: &str) -> Result<Offse
             )
         })
         .collect_map();
+
     if args.has("execute") {
         admin
             .alter_group_offsets(group, &offsets)
@@ -209,6 +214,7 @@ pub(crate) async fn check_partitions(admin: &Admin, wanted: &Partitions) -> Outc
             ",",
         )
     };
+
     let missing: Vec<_> = wanted.difference(&existing_partitions).collect();
     if !missing.is_empty() {
         return Err(Stop::Failed(format!(
@@ -216,6 +222,7 @@ pub(crate) async fn check_partitions(admin: &Admin, wanted: &Partitions) -> Outc
             names(&missing)
         )));
     }
+
     let leaderless: Vec<_> = wanted.intersection(&leaderless).collect();
     if !leaderless.is_empty() {
         return Err(Stop::Failed(format!(
@@ -241,12 +248,14 @@ pub(crate) async fn target(
         )
         .await;
     }
+
     if args.has("to-earliest") {
         return listed(admin, wanted, OffsetSpec::Earliest).await;
     }
     if args.has("to-latest") {
         return listed(admin, wanted, OffsetSpec::Latest).await;
     }
+
     if let Some(by) = args.number::<i64>("shift-by")? {
         let committed = committed(admin, group).await?;
         let mut shifted = NewOffsets::new();
@@ -261,6 +270,7 @@ pub(crate) async fn target(
         }
         return in_range(admin, shifted).await;
     }
+
     if let Some(text) = args.all("to-datetime").next() {
         return at_time(admin, wanted, times::date_time(text).map_err(Stop::Failed)?).await;
     }
@@ -269,6 +279,7 @@ pub(crate) async fn target(
             .ok_or_else(|| Stop::failed("Text cannot be parsed to a Duration"))?;
         return at_time(admin, wanted, times::before_now(age)).await;
     }
+
     if let Some(file) = args.all("from-file").next() {
         let text = fs::read_to_string(file).map_err(|_| {
             Stop::Failed(format!("java.io.IOException: Unable to read file {file}"))
@@ -283,6 +294,7 @@ pub(crate) async fn target(
         };
         return in_range(admin, offsets).await;
     }
+
     if args.has("to-current") {
         let committed = committed(admin, group).await?;
         let (known, unknown): (BTreeSet<_>, BTreeSet<_>) = wanted
@@ -295,6 +307,7 @@ pub(crate) async fn target(
         }));
         return Ok(offsets);
     }
+
     let scenarios = join(SCENARIOS.iter().map(|name| format!("[{name}]")), ", ");
     Err(args.usage_error(format!(
         "Option '[reset-offsets]' requires one of the following scenarios: [{scenarios}]"
@@ -349,6 +362,7 @@ async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop>
     )
     .await?;
     let mut kept = NewOffsets::new();
+
     for (at, offset) in wanted {
         let first = earliest[&at];
         let last = latest[&at];
@@ -357,6 +371,7 @@ async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop>
         } else {
             offset.max(first)
         };
+
         if bounded != offset {
             let (is, bound) = if offset > last {
                 ("higher", "latest")
@@ -394,6 +409,7 @@ pub(crate) fn print(args: &Arguments, offsets: &BTreeMap<String, Offsets>) -> Ou
                 .map(move |(at, committed)| (group, at, committed.offset))
         })
         .collect();
+
     if args.has("export") {
         let is_single = args.all("group").count() == 1;
         for (group, at, offset) in rows {
@@ -411,6 +427,7 @@ pub(crate) fn print(args: &Arguments, offsets: &BTreeMap<String, Offsets>) -> Ou
         }
         return Ok(writeln!(out)?);
     }
+
     let group_width = offsets
         .keys()
         .map(|group| group.chars().count())
@@ -423,6 +440,7 @@ pub(crate) fn print(args: &Arguments, offsets: &BTreeMap<String, Offsets>) -> Ou
         .max()
         .unwrap_or(0)
         .max(15);
+
     if !offsets.is_empty() {
         write!(
             out,
@@ -430,6 +448,7 @@ pub(crate) fn print(args: &Arguments, offsets: &BTreeMap<String, Offsets>) -> Ou
             "GROUP", "TOPIC", "PARTITION"
         )?;
     }
+
     for (group, at, offset) in rows {
         write!(
             out,

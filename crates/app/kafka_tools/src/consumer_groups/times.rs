@@ -35,6 +35,7 @@ fn milliseconds(text: &str) -> Option<i64> {
         number(&parts[6])?,
         number::<i32>(&parts[7]).filter(|ms| *ms < 1000)? * 1_000_000,
     );
+
     let in_utc = civil
         .ok()?
         .to_zoned(jiff::tz::TimeZone::UTC)
@@ -68,6 +69,7 @@ pub(crate) fn duration(text: &str) -> Option<i128> {
     if is_empty || parts.get(3).is_some_and(|time| time.len() == 1) {
         return None;
     }
+
     let mut seconds: i64 = 0;
     for (at, unit) in [(2, 86_400), (4, 3600), (5, 60), (6, 1)] {
         if let Some(count) = parts.get(at) {
@@ -75,6 +77,7 @@ pub(crate) fn duration(text: &str) -> Option<i128> {
                 seconds.checked_add(count.as_str().parse::<i64>().ok()?.checked_mul(unit)?)?;
         }
     }
+
     let fraction = parts.get(7).map_or("", |digits| digits.as_str());
     let fraction: i128 = format!("{fraction:0<9}").parse().ok()?;
     let is_negative = parts
@@ -127,6 +130,7 @@ mod tests {
         ] {
             assert_eq!(date_time(text), expected, "{text}");
         }
+
         assert!(
             date_time("1970-01-01")
                 .unwrap_err()

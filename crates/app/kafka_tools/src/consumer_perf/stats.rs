@@ -51,6 +51,7 @@ impl Stats {
         if elapsed_ms < self.interval_ms {
             return None;
         }
+
         let part = Count {
             records: self.all.records - self.told.records,
             bytes: self.all.bytes - self.told.bytes,

@@ -57,6 +57,7 @@ impl CoordinatorRecord {
                 .find(is_it)
                 .ok_or(RecordError::Unknown(number))
         };
+
         let layout = find(Kind::Key)?;
         let name = layout.name;
         let key = json::read(layout, &mut reader, layout.versions.0)?;
@@ -68,6 +69,7 @@ impl CoordinatorRecord {
                 value: None,
             });
         };
+
         let mut reader = Reader::new(value.to_vec());
         let version = reader.read_i16()?;
         let layout = find(Kind::Value)?;
@@ -75,6 +77,7 @@ impl CoordinatorRecord {
         if layout.name == "TransactionLogValue" {
             name_status(&mut data);
         }
+
         Ok(Self {
             number,
             name,
@@ -99,6 +102,7 @@ fn name_status(data: &mut Value) {
         "Dead",
         "PrepareEpochFence",
     ];
+
     let status = data["transactionStatus"].as_i64().unwrap_or_default();
     let name = usize::try_from(status)
         .ok()

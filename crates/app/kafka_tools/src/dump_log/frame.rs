@@ -30,6 +30,7 @@ pub(super) fn read<T>(
             ));
         }
     }
+
     let kind = number(&mut reader, "type")?;
     let version = number(&mut reader, "version")?;
     let layout = kinds.iter().find(|layout| layout.number == Some(kind)).ok_or_else(|| {
@@ -97,6 +98,7 @@ mod tests {
                 "{value:?}"
             );
         }
+
         let failed: Result<(), String> =
             read(Some(&[1, 20, 0]), METADATA_RECORDS, |_, reader, _| {
                 reader.skip(1)
@@ -105,6 +107,7 @@ mod tests {
             failed.unwrap_err(),
             "Failed to deserialize record with type 20"
         );
+
         let preview = read(Some(&[0, 20, 0]), METADATA_RECORDS, |_, _, _| Ok(())).unwrap_err();
         assert!(
             preview.starts_with("Could not deserialize metadata record with frame version 0. ")

@@ -46,6 +46,7 @@ impl Decoder<'_> {
         for field in fields().filter(|field| field.tag.is_none()) {
             found.insert(field.name, self.field(field, reader)?);
         }
+
         if self.is_flexible {
             reader.read_tagged_fields(|tag, reader| {
                 let Some(field) = fields().find(|field| field.tag == Some(tag)) else {
@@ -60,12 +61,14 @@ impl Decoder<'_> {
                     Base::Struct(number) if !field.array => self.structure(number, reader)?,
                     _ => self.field(field, reader)?,
                 };
+
                 if initial(field).is_none_or(|initial| value != initial) {
                     found.insert(field.name, value);
                 }
                 Ok(true)
             })?;
         }
+
         // In the order of the message, wherever they stood.
         let named =
             fields().filter_map(|field| Some((camel(field.name), found.remove(field.name)?)));
@@ -186,6 +189,7 @@ mod tests {
             commit_timestamp: 9,
             ..OffsetCommitValue::default()
         };
+
         for (version, expected) in [
             (0, r#"{"offset":5,"metadata":"m\"","commitTimestamp":9}"#),
             (
@@ -203,6 +207,7 @@ mod tests {
         ] {
             assert_eq!(shown(GROUP_RECORDS, &value, version), expected, "{version}");
         }
+
         value.topic_id = uuid::Uuid::from_u128(1);
         let expected = r#"{"offset":5,"leaderEpoch":7,"metadata":"m\"","commitTimestamp":9,"topicId":"AAAAAAAAAAAAAAAAAAAAAQ"}"#;
         assert_eq!(shown(GROUP_RECORDS, &value, 4), expected);
@@ -217,8 +222,10 @@ mod tests {
             subscribed_topic_names: vec!["t".into()],
             ..Default::default()
         };
+
         let before = r#"{"instanceId":null,"rackId":"","clientId":"c","clientHost":"h","subscribedTopicNames":["t"],"subscribedTopicRegex":"","rebalanceTimeoutMs":-1,"serverAssignor":"""#;
         let expected = |rest: &str| format!("{before}{rest}}}");
+
         // What is not there is a struct of defaults, which is not null.
         assert_eq!(shown(GROUP_RECORDS, &value, 0), expected(""));
         value.classic_member_metadata = None;
@@ -231,6 +238,7 @@ mod tests {
                 metadata: vec![0, 1].into(),
             }],
         });
+
         let rest = r#","classicMemberMetadata":{"sessionTimeoutMs":3,"supportedProtocols":[{"name":"range","metadata":"AAE="}]}"#;
         assert_eq!(shown(GROUP_RECORDS, &value, 0), expected(rest));
     }

@@ -151,6 +151,7 @@ impl Message {
         if compression == Compression::None {
             return Ok(Records::One(Some(self.clone())));
         }
+
         let inner = WrappedMessages(self.inflate(compression)?);
         let last = inner.clone().try_fold(None, |_, message| {
             message.map(|message| Some(message.offset))
@@ -158,6 +159,7 @@ impl Message {
         let last = last.ok_or_else(|| {
             "Found invalid compressed record set with no inner records".to_owned()
         })?;
+
         // Those of v1 are counted from the first; a wrapper at 0 is one that no broker has given an offset.
         let base_offset = match (self.magic, self.offset) {
             (0, _) | (_, 0) => 0,
@@ -169,6 +171,7 @@ impl Message {
             }
             (_, wrapper) => wrapper.wrapping_sub(last),
         };
+
         let append_time =
             (self.timestamp_type() == TimestampType::LogAppendTime).then_some(self.timestamp);
         Ok(Records::Wrapped {
@@ -185,11 +188,13 @@ impl Message {
                 "Invalid wrapper magic found in legacy deep record iterator {magic}"
             ));
         }
+
         if compression == Compression::Zstd {
             return Err(format!(
                 "Invalid wrapper compressionType found in legacy deep record iterator {magic}"
             ));
         }
+
         let value = self.value()?.ok_or_else(|| {
             format!("Found invalid compressed record set with null value (magic = {magic})")
         })?;
@@ -227,6 +232,7 @@ impl Iterator for Records {
                 append_time,
             } => (inner, *base_offset, *append_time),
         };
+
         let whole = |mut message: Message| {
             if message.compression()? != Compression::None {
                 return Err("Inner messages must not be compressed".to_owned());
@@ -343,6 +349,7 @@ mod tests {
             );
             assert_eq!((read.timestamp_type(), read.timestamp), (kind, timestamp));
         }
+
         let mut flipped = message(0, 0, 0, None, Some(b"v"));
         flipped[0] ^= 1;
         assert!(!parse(0, flipped).is_valid());
@@ -357,6 +364,7 @@ mod tests {
         };
         let gzip = Compression::Gzip;
         let lz4 = Compression::Lz4;
+
         for (magic, attributes, offset, compression, inner, expected) in [
             (0, 0, 12, gzip, inner(0, 10), [(10, -1), (12, -1)]),
             (1, 0, 12, gzip, inner(1, 0), [(10, 5), (12, 6)]),
@@ -453,6 +461,7 @@ mod tests {
             let found = records(&wrapper).unwrap_err();
             assert!(found.contains(reason), "{found}");
         }
+
         for magic in [0, 1, -1] {
             let whole = message(magic, 0, 0, Some(b"key"), Some(b"value"));
             for len in MIN_LEN..whole.len() {
@@ -462,6 +471,7 @@ mod tests {
                     "{magic} {len}"
                 );
             }
+
             for at in 0..whole.len() {
                 let mut other = whole.clone();
                 other[at] = 0x7f;

@@ -64,10 +64,12 @@ impl Log {
         if position != self.position {
             self.file.seek(SeekFrom::Start(position))?;
         }
+
         let mut head = [0; HEAD_LEN];
         // Should what follows fail, this is not where the file stands.
         self.position = u64::MAX;
         self.file.read_exact(&mut head)?;
+
         let [o0, o1, o2, o3, o4, o5, o6, o7, s0, s1, s2, s3, .., magic] = head;
         let size = i32::from_be_bytes([s0, s1, s2, s3]);
         let len = match usize::try_from(size) {
@@ -80,14 +82,17 @@ impl Log {
                 )));
             }
         };
+
         let len = LOG_OVERHEAD + len;
         if len as u64 > end - position {
             return Ok(None);
         }
+
         let mut bytes = vec![0; len];
         bytes[..HEAD_LEN].copy_from_slice(&head);
         self.file.read_exact(&mut bytes[HEAD_LEN..])?;
         self.position = position + len as u64;
+
         let bytes = Bytes::from(bytes);
         if i8::from_be_bytes([magic]) < MAGIC {
             let offset = i64::from_be_bytes([o0, o1, o2, o3, o4, o5, o6, o7]);
@@ -96,6 +101,7 @@ impl Log {
                 .map(|message| Some(Batch::Legacy(message)))
                 .map_err(Stop::Failed);
         }
+
         match RecordBatch::parse(bytes) {
             Ok(batch) => Ok(Some(Batch::Current(Box::new(batch)))),
             Err(error) => Err(Stop::Failed(format!(

@@ -72,6 +72,7 @@ impl InternalTopic {
                 return Ok((None, Some(shown)));
             }
         };
+
         let key = key.ok_or_else(|| {
             Stop::Failed(format!(
                 "Failed to decode message at offset {offset} using the specified decoder (message had a missing key)"
@@ -220,6 +221,7 @@ mod tests {
             key_text.as_deref(),
             Some(r#"{"type":"2","data":{"group":"g"}}"#)
         );
+
         let payload = payload.unwrap();
         for part in [
             r#"{"version":"3","data":{"protocolType":"consumer","#,
@@ -227,6 +229,7 @@ mod tests {
         ] {
             assert!(payload.contains(part), "{payload}");
         }
+
         assert_eq!(
             shown(InternalTopic::Offsets, Some(&key), None)
                 .unwrap()
@@ -319,6 +322,7 @@ mod tests {
             assert!(key.as_deref().unwrap().starts_with(expected), "{key:?}");
             assert_eq!(payload, None);
         }
+
         assert!(
             shown(InternalTopic::Offsets, None, None)
                 .unwrap_err()

@@ -52,11 +52,13 @@ fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
             "Unexpected start offset = {start}. StartOffset for a remote segment cannot be negative"
         ));
     }
+
     if end < start {
         return Err(format!(
             "Unexpected end offset = {end}. EndOffset for a remote segment cannot be less than startOffset = {start}"
         ));
     }
+
     let epochs = record
         .segment_leader_epochs
         .iter()
@@ -292,6 +294,7 @@ mod tests {
             "Unexpected start offset = -1. StartOffset for a remote segment cannot be negative";
         let before = "Unexpected end offset = 4. EndOffset for a remote segment cannot be less than startOffset = 5";
         let no_epochs = "segmentLeaderEpochs can not be null or empty";
+
         for (record, reason) in [
             (changed(|record| record.start_offset = -1), negative),
             (changed(|record| record.end_offset = 4), before),
@@ -328,6 +331,7 @@ mod tests {
             custom_metadata: Some(Vec::new().into()),
             remote_log_segment_state: 1,
         };
+
         let expected = "RemoteLogSegmentMetadataUpdate{remoteLogSegmentId=RemoteLogSegmentId{topicIdPartition=\
                         AAAAAAAAEAAAAAAAAAAAAA:t-3, id=_____________________w}, customMetadata=\
                         Optional[CustomMetadata{0 bytes}], state=COPY_SEGMENT_FINISHED, eventTimestampMs=7, brokerId=1}";
@@ -348,6 +352,7 @@ mod tests {
             event_timestamp_ms: 7,
             remote_partition_delete_state: 0,
         };
+
         for (state, expected) in [
             (0, Ok("DELETE_PARTITION_MARKED")),
             (1, Ok("DELETE_PARTITION_STARTED")),
@@ -378,6 +383,7 @@ mod tests {
             remote_log_segment_state: 2,
             ..Default::default()
         };
+
         let expected = "RemoteLogSegmentMetadataSnapshot{segmentId=_____________________w, startOffset=-1, endOffset=-2, \
                         maxTimestampMs=0, segmentLeaderEpochs={4=6}, segmentSizeInBytes=0, \
                         customMetadata=Optional.empty, state=DELETE_SEGMENT_STARTED, txnIdxEmpty=false}";

@@ -60,6 +60,7 @@ mod tests {
             columns,
             rows: vec![["long", "longer", "c", "d"].map(String::from).to_vec()],
         };
+
         for (is_verbose, expected) in [
             (false, "\nA    B   D\nlong longer d\n"),
             (true, "\nA    B   C  D\nlong longer c  d\n"),

@@ -59,6 +59,7 @@ fn node_id(settings: &Pairs) -> Result<NodeId, Stop> {
     if id < 0 {
         return Err(mismatch("node.id was negative in configuration file."));
     }
+
     if !settings
         .get("process.roles")
         .is_some_and(|roles| roles.contains("controller"))
@@ -108,6 +109,7 @@ fn endpoints(settings: &Pairs) -> Result<Vec<QuorumEndpoint>, Stop> {
             known.insert(name, address);
         }
     }
+
     let names = settings
         .get("controller.listener.names")
         .ok_or_else(|| mismatch("controller.listener.names was not found."))?;
@@ -157,6 +159,7 @@ mod tests {
         let place = folder.path().display();
         let meta = "version=1\ncluster.id=c\nnode.id=3\ndirectory.id=tqAvxsiXSJSvjZzzSjyDbQ\n";
         fs::write(folder.path().join("meta.properties"), meta).unwrap();
+
         let empty = tempfile::tempdir().unwrap();
         let base = format!(
             "node.id=3\nprocess.roles=controller\nlog.dirs={place},/other\ncontroller.listener.names=B,a\n\
@@ -167,6 +170,7 @@ mod tests {
             lines.collect::<Vec<_>>().join("\n")
         };
         let with = |more: &str| format!("{base}\n{more}");
+
         for (settings, expected) in [
             (
                 base.clone(),

@@ -75,6 +75,7 @@ fn parts(file: &str, delimiter: &str) -> Result<Vec<Vec<u8>>, Stop> {
     if text.is_empty() {
         return Err(Stop::failed("File does not exist or empty file provided."));
     }
+
     let delimiter = regex::Regex::new(delimiter).map_err(|_| {
         Stop::Failed(format!(
             "--payload-delimiter {delimiter} is no regular expression"
@@ -113,6 +114,7 @@ impl Keys {
                 "--record-key-range should be greater than zero.".to_owned()
             ));
         };
+
         Ok(match (distribution, count) {
             (_, Some(0)) => Err("--record-key-range should be greater than zero.".to_owned()),
             ("none", None) => Ok(Self::None),

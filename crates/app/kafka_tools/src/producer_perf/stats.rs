@@ -72,6 +72,7 @@ impl Stats {
         }
         self.all.add(latency_ms, bytes);
         self.window.add(latency_ms, bytes);
+
         let mut lines = Vec::new();
         if now_ms.saturating_sub(self.window_start_ms) < self.interval_ms {
             return lines;
@@ -82,6 +83,7 @@ impl Stats {
         if !self.is_silent {
             lines.push(self.window_line(now_ms));
         }
+
         self.window_start_ms = now_ms;
         self.window = Totals::default();
         lines

@@ -18,6 +18,7 @@ pub(super) fn topics(text: &str) -> Result<BTreeSet<String>, Stop> {
             twice.insert(name.to_owned());
         }
     }
+
     if !twice.is_empty() {
         let twice = join(twice, ", ");
         return Err(Stop::Failed(format!(
@@ -41,6 +42,7 @@ pub(super) fn whole_assignment(text: &str) -> Result<Assignment, Stop> {
     if list.iter().any(|(_, replicas)| replicas.is_empty()) {
         return Err(Stop::failed("Partition replica list cannot be empty"));
     }
+
     let mut found = BTreeMap::new();
     let mut twice = BTreeSet::new();
     let mut repeated = Vec::new();
@@ -60,12 +62,14 @@ pub(super) fn whole_assignment(text: &str) -> Result<Assignment, Stop> {
             twice.insert(at);
         }
     }
+
     if !twice.is_empty() {
         let twice = join(twice, ",");
         return Err(Stop::Failed(format!(
             "Partition reassignment contains duplicate topic partitions: {twice}"
         )));
     }
+
     if !repeated.is_empty() {
         let repeated = repeated.join(". ");
         return Err(Stop::Failed(format!(
@@ -84,6 +88,7 @@ fn entries(text: &str, name: &str) -> Result<Vec<Value>, Stop> {
             "Expected JSON object, received {json}"
         )));
     }
+
     match json.get("version").map(Value::as_i64) {
         None | Some(Some(1)) => {}
         _ => {
@@ -93,6 +98,7 @@ fn entries(text: &str, name: &str) -> Result<Vec<Value>, Stop> {
             )));
         }
     }
+
     match json.get_mut(name).map(Value::take) {
         None => Ok(Vec::new()),
         Some(Value::Array(entries)) => Ok(entries),
@@ -117,6 +123,7 @@ fn partition(entry: &Value) -> Result<(TopicPartition, Vec<NodeId>), Stop> {
                 .collect::<Option<Vec<_>>>()?,
         ))
     };
+
     let (at, replicas) = read().ok_or_else(|| {
         Stop::Failed(format!(
             "Expected a topic, a partition and its replicas, received {entry}"
@@ -125,6 +132,7 @@ fn partition(entry: &Value) -> Result<(TopicPartition, Vec<NodeId>), Stop> {
     let Some(directories) = entry.get("log_dirs") else {
         return Ok((at, replicas));
     };
+
     let directories = directories
         .as_array()
         .ok_or_else(|| Stop::Failed(format!("Expected JSON array, received {directories}")))?;
@@ -135,6 +143,7 @@ fn partition(entry: &Value) -> Result<(TopicPartition, Vec<NodeId>), Stop> {
             "Size of replicas list [{replicas}] is different from size of log dirs list [{directories}] for partition {at}"
         )));
     }
+
     match directories.iter().find(|directory| !directory.is_string()) {
         Some(directory) => Err(Stop::Failed(format!(
             "Expected a log directory or \"any\" for partition {at}, received {directory}"
@@ -154,6 +163,7 @@ pub(super) fn directories(text: &str) -> Result<Directories, Stop> {
             .into_iter()
             .flatten()
             .filter_map(Value::as_str);
+
         for (broker, path) in replicas
             .into_iter()
             .zip(paths)

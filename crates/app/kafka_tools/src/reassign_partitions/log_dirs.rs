@@ -47,6 +47,7 @@ pub(super) async fn start(
                 }
             }
         }
+
         if pending.is_empty() {
             return Ok(());
         }

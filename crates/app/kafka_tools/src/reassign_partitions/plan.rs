@@ -52,6 +52,7 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
             brokers.len()
         )));
     }
+
     let place = |id: &NodeId| brokers.iter().position(|broker| broker.id == *id);
     let mut topics: BTreeMap<&Arc<str>, Vec<Partition<'_>>> = BTreeMap::new();
     for (at, replicas) in current {
@@ -62,6 +63,7 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
             replicas: stay,
         });
     }
+
     let none = || vec![0; brokers.len()];
     let mut replicas = none();
     let mut leaders = none();
@@ -71,6 +73,7 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
             .iter()
             .for_each(|broker| replicas[*broker] += 1);
     }
+
     let mut proposed = Assignment::new();
     for mut partitions in topics.into_values() {
         let mut load = Load {
@@ -80,6 +83,7 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
         for broker in partitions.iter().flat_map(|partition| &partition.replicas) {
             load.of_topic[*broker] += 1;
         }
+
         partitions
             .iter_mut()
             .for_each(|partition| partition.fill(brokers, &mut load));
@@ -87,6 +91,7 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
             partition.move_one(brokers, &mut load)
         });
         replicas = load.total;
+
         let mut load = Load {
             of_topic: none(),
             total: leaders,
@@ -250,6 +255,7 @@ mod tests {
                 "{counts:?}: {plan:?}"
             );
         }
+
         for replicas in plan.values() {
             assert_eq!(
                 replicas.iter().collect::<BTreeSet<_>>().len(),

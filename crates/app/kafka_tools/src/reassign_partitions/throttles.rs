@@ -30,6 +30,7 @@ pub(super) async fn limit_replication(
             brokers.extend(ids);
         }
     }
+
     let of_topic = |(topic, lists): (&str, [Vec<String>; 2])| {
         let changes = REPLICAS
             .iter()
@@ -41,6 +42,7 @@ pub(super) async fn limit_replication(
         .alter_configs(&lists.into_iter().map(of_topic).collect::<Vec<_>>(), false)
         .await
         .all::<Vec<_>>()?;
+
     // A broker that is gone sends nothing, and cannot be given a rate.
     set_rates(admin, &brokers & &live_brokers(admin).await?, &RATES, rate).await
 }
@@ -59,6 +61,7 @@ fn senders_and_receivers<'a>(
                 .collect_set(),
         ]
     };
+
     let mut copies = BTreeMap::new();
     for (
         at,
@@ -74,6 +77,7 @@ fn senders_and_receivers<'a>(
             .collect();
         copies.insert(at, sides(&from, adding));
     }
+
     copies.extend(target.iter().map(|(at, to)| (at, sides(&current[at], to))));
     copies
 }
@@ -113,6 +117,7 @@ pub(super) async fn clear(admin: &Admin, out: &mut impl Write, target: &Assignme
         "Clearing broker-level throttles on broker{} {list}",
         plural(count)
     )?;
+
     let rates = [RATES[0], RATES[1], LOG_DIR_RATE];
     let changes: Vec<_> = brokers
         .iter()
@@ -125,6 +130,7 @@ pub(super) async fn clear(admin: &Admin, out: &mut impl Write, target: &Assignme
         plural(topics.len()),
         join(&topics, ",")
     )?;
+
     let changes: Vec<_> = topics
         .iter()
         .map(|name| (Resource::Topic((*name).to_owned()), delete(&REPLICAS)))

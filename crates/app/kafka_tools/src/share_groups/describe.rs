@@ -32,6 +32,7 @@ pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String])
     let groups: BTreeMap<_, _> = described
         .all()
         .map_err(|error| Stop::Failed(errors::exception(&error)))?;
+
     for group in groups.values() {
         let table = if args.has("members") {
             members(group)?
@@ -57,6 +58,7 @@ async fn offsets(admin: &Admin, group: &GroupDescription) -> Result<Option<Table
         )?;
         return Ok(None);
     }
+
     let rows = offsets.iter().map(|(at, offset)| {
         vec![
             group.group_id.clone(),
@@ -67,6 +69,7 @@ async fn offsets(admin: &Admin, group: &GroupDescription) -> Result<Option<Table
             or_dash(offset.lag),
         ]
     });
+
     let columns = &[
         Growing("GROUP", 15),
         Growing("TOPIC", 15),
@@ -111,6 +114,7 @@ fn members(group: &GroupDescription) -> io::Result<Option<Table>> {
             },
         ]
     });
+
     let columns = &[
         Growing("GROUP", 15),
         Growing("CONSUMER-ID", 15),
@@ -141,6 +145,7 @@ fn state(admin: &Admin, group: &GroupDescription) -> io::Result<Table> {
         or_dash(group.assignment_epoch),
         group.members.len().to_string(),
     ];
+
     let columns = &[
         Growing("GROUP", 15),
         Growing("COORDINATOR (ID)", 25),

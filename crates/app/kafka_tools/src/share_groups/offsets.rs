@@ -84,6 +84,7 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
         Err(error) => return refuse(&errors::message(&error)),
     }
+
     let offsets = new_offsets(args, admin, group).await?;
     if args.has("execute") {
         admin
@@ -91,6 +92,7 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
             .await
             .all::<Vec<_>>()?;
     }
+
     let shown = |(at, offset)| {
         (
             at,
@@ -101,6 +103,7 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
             },
         )
     };
+
     let by_group = (!offsets.is_empty()).then(|| {
         (
             group.to_owned(),
@@ -126,10 +129,12 @@ async fn new_offsets(
     if args.has("all-topics") {
         wanted.extend(current.keys().cloned());
     }
+
     reset::check_partitions(admin, &wanted).await?;
     if !args.has("to-current") {
         return reset::target(args, admin, group, wanted).await;
     }
+
     let without_offset = wanted
         .iter()
         .filter(|at| !current.contains_key(at))
@@ -167,6 +172,7 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
             ))?,
         }
     }
+
     let out = &mut ForPeople::stdout();
     let width = width(15, results.keys().map(String::as_str));
     write!(out, "\n{:width$} STATUS", "TOPIC")?;

@@ -32,6 +32,7 @@ pub(super) fn run(
     let voters = first_voters(args, server)?;
     let (release, mut records) = first_records(args, server)?;
     records.extend_from_slice(more);
+
     let (formatted, empty) = sort(server, cluster_id)?;
     if let Some(folder) = formatted.first().filter(|_| !args.has("ignore-formatted")) {
         return Err(Stop::Failed(format!(
@@ -40,12 +41,14 @@ pub(super) fn run(
             folder.display()
         )));
     }
+
     if empty.is_empty() {
         return Ok(writeln!(
             out,
             "All of the log directories are already formatted."
         )?);
     }
+
     writeln!(out, "Bootstrap metadata: {}", shown(&records, release))?;
     let metadata_dir = server.metadata_log_dir();
     let is_own = |id| id == server.node.node_id;
@@ -56,6 +59,7 @@ pub(super) fn run(
     let all: Vec<PathBuf> = formatted.into_iter().chain(empty.iter().cloned()).collect();
     let manager = LogManager::open(StorageOptions::new(all)).map_err(unusable)?;
     let release = features::release_name(release).unwrap_or_default();
+
     for folder in &empty {
         let is_metadata = *folder == metadata_dir;
         let kind = match (is_metadata, &voters, vote) {
@@ -79,6 +83,7 @@ pub(super) fn run(
             manager.name_directory(folder, DirectoryId(vote.directory));
         }
     }
+
     manager
         .format(cluster_id, server.node.node_id)
         .map_err(unusable)
@@ -102,6 +107,7 @@ fn sort(server: &ServerConfig, cluster_id: &str) -> Result<(Vec<PathBuf>, Vec<Pa
             empty.push(folder);
             continue;
         };
+
         let path = folder.join("meta.properties");
         if let Some(found) = meta.get("cluster.id").filter(|found| *found != cluster_id) {
             return Err(Stop::Failed(format!(
@@ -109,6 +115,7 @@ fn sort(server: &ServerConfig, cluster_id: &str) -> Result<(Vec<PathBuf>, Vec<Pa
                 path.display()
             )));
         }
+
         if let Some(found) = node_id(&meta).filter(|found| **found != node) {
             return Err(Stop::Failed(format!(
                 "Stored node id {found} doesn't match previous node id {node} in {}. If you moved your data, make sure \
@@ -136,6 +143,7 @@ fn first_voters(args: &Arguments, server: &ServerConfig) -> Result<Option<Voters
              controller.quorum.bootstrap.servers instead.",
         ));
     }
+
     let listener = server
         .network
         .controller_listener_names
@@ -144,12 +152,14 @@ fn first_voters(args: &Arguments, server: &ServerConfig) -> Result<Option<Voters
     if let Some(text) = args.get("initial-controllers")? {
         return voters::parse(text, listener).map(Some);
     }
+
     if args.has("standalone") {
         if !is_controller {
             return Err(Stop::failed(
                 "You can only use --standalone on a controller.",
             ));
         }
+
         let own =
             own_endpoint(server).ok_or_else(|| Stop::failed("No controller listeners found."))?;
         let host = match own.host.as_str() {
@@ -165,6 +175,7 @@ fn first_voters(args: &Arguments, server: &ServerConfig) -> Result<Option<Voters
         );
         return voters::parse(&text, listener).map(Some);
     }
+
     if is_controller && !has_static_voters(server) && !args.has("no-initial-controllers") {
         return Err(Stop::failed(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the following: \
@@ -199,6 +210,7 @@ fn first_records(args: &Arguments, server: &ServerConfig) -> Result<(i16, Vec<Re
         let (name, level) = features::name_and_level(text)?;
         requested.insert(name, level);
     }
+
     let levels =
         features::first_levels(release, &requested, !has_static_voters(server), is_unstable)?;
     let release = levels[features::METADATA_VERSION];
@@ -208,6 +220,7 @@ fn first_records(args: &Arguments, server: &ServerConfig) -> Result<(i16, Vec<Re
             feature_level: level,
         })
     };
+
     // The level of kraft.version is no metadata: it stands with the voters.
     let others = levels.into_iter().filter(|(name, level)| {
         *level > 0 && ![features::METADATA_VERSION, features::KRAFT_VERSION].contains(name)
@@ -216,6 +229,7 @@ fn first_records(args: &Arguments, server: &ServerConfig) -> Result<(i16, Vec<Re
         .chain(others)
         .map(level)
         .collect();
+
     for text in args.all("add-scram") {
         if release < FIRST_WITH_SCRAM {
             return Err(Stop::Failed(format!(
@@ -243,6 +257,7 @@ fn shown(records: &[Record], metadata_version: i16) -> String {
         };
         format!("ApiMessageAndVersion({body} at version 0)")
     });
+
     let records = shown.collect::<Vec<_>>().join(", ");
     format!(
         "BootstrapMetadata(records=[{records}], metadataVersionLevel={metadata_version}, source=format command)"
@@ -258,6 +273,7 @@ fn shown_credential(credential: &UserScramCredentialRecord) -> String {
         server_key,
         iterations,
     } = credential;
+
     let mut shown = format!("UserScramCredentialRecord(name='{name}', mechanism={mechanism}");
     for (key, bytes) in [
         ("salt", salt),
@@ -270,6 +286,7 @@ fn shown_credential(credential: &UserScramCredentialRecord) -> String {
             .collect();
         let _ = write!(shown, ", {key}=[{}]", bytes.join(", "));
     }
+
     let _ = write!(shown, ", iterations={iterations})");
     shown
 }
@@ -307,6 +324,7 @@ mod tests {
                 ("listeners", &listeners),
                 ("advertised.listeners", advertised),
             ];
+
             let set = properties
                 .into_iter()
                 .filter(|(_, value)| !value.is_empty());

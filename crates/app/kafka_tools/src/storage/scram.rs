@@ -26,6 +26,7 @@ pub(super) fn parse(text: &str, new_salt: [u8; 16]) -> Result<UserScramCredentia
             "Failed to find equals sign in SCRAM argument '{text}'"
         ));
     };
+
     let (hash, number, java_name) = match mechanism {
         "SCRAM-SHA-256" => (Hash::Sha256, 1, "SCRAM_SHA_256"),
         "SCRAM-SHA-512" => (Hash::Sha512, 2, "SCRAM_SHA_512"),
@@ -35,12 +36,14 @@ pub(super) fn parse(text: &str, new_salt: [u8; 16]) -> Result<UserScramCredentia
             ));
         }
     };
+
     let Some(settings) = settings.strip_prefix('[') else {
         return refuse("Expected configuration string to start with [".to_owned());
     };
     let Some(settings) = settings.strip_suffix(']') else {
         return refuse("Expected configuration string to end with ]".to_owned());
     };
+
     let mut parts = BTreeMap::new();
     // As Java splits: what is empty at the end is left out.
     let full = settings.trim_end_matches(',');
@@ -49,6 +52,7 @@ pub(super) fn parse(text: &str, new_salt: [u8; 16]) -> Result<UserScramCredentia
     } else {
         Some(full.split(','))
     };
+
     for part in args.into_iter().flatten() {
         let Some((key, value)) = part.split_once('=') else {
             return refuse(format!("No equals sign found in SCRAM component: {part}"));
@@ -58,6 +62,7 @@ pub(super) fn parse(text: &str, new_salt: [u8; 16]) -> Result<UserScramCredentia
             .and_then(|value| value.strip_suffix('"'));
         parts.insert(key, quoted.unwrap_or(value));
     }
+
     let Some(name) = parts.remove("name") else {
         return refuse("You must supply 'name' to add-scram".to_owned());
     };
@@ -88,21 +93,25 @@ pub(super) fn parse(text: &str, new_salt: [u8; 16]) -> Result<UserScramCredentia
         }
         (None, Some(text)) => Secret::Salted(decode("saltedPassword", text)?),
     };
+
     if !parts.is_empty() {
         let keys = parts.into_keys().collect::<Vec<_>>().join(", ");
         return refuse(format!("Unknown SCRAM configurations: {keys}"));
     }
+
     let usable = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
     let Some(usable) = usable.filter(|_| iterations >= ITERATIONS) else {
         return refuse(format!(
             "The 'iterations' value must be >= {ITERATIONS} for add-scram using {java_name}"
         ));
     };
+
     if iterations > MAX_ITERATIONS {
         return refuse(format!(
             "The 'iterations' value must be <= {MAX_ITERATIONS} for add-scram using {java_name}"
         ));
     }
+
     let salt = salt.unwrap_or_else(|| new_salt.to_vec());
     let credential = match secret {
         Secret::Password(password) => Credential::of(hash, password, salt, usable),
@@ -140,12 +149,14 @@ mod tests {
             (&hashed.salt[..], hashed.stored_key.len()),
             (&b"7q"[..], 32)
         );
+
         let salted = Hash::Sha256.salted("secret", b"7q", NonZeroU32::new(8192).unwrap());
         let text = format!(
             "SCRAM-SHA-256=[name=alice,iterations=8192,salt=N3E,saltedpassword={}]",
             BASE64.encode(salted)
         );
         assert_eq!(record(&text), hashed);
+
         let with_new_salt = record(" SCRAM-SHA-512=[name=bob,password=a=b] ");
         assert_eq!(
             (&with_new_salt.salt[..], with_new_salt.iterations),

@@ -19,6 +19,7 @@ pub(super) fn parse(text: &str, listener: &str) -> Result<Voters, Stop> {
         }
         voters.insert(key, endpoint);
     }
+
     if voters.is_empty() {
         Err(Stop::failed("No voters given."))
     } else {
@@ -34,12 +35,14 @@ fn voter(text: &str, listener: &str) -> Result<(VoterKey, VoterEndpoint), String
     if id.is_empty() {
         return Err("Invalid @ at beginning of dynamic voter string.".to_owned());
     }
+
     let id: i32 = id.parse().map_err(|_| failed("node id"))?;
     if id < 0 {
         return Err(format!(
             "Invalid negative node id {id} in dynamic voter string."
         ));
     }
+
     if place.is_empty() {
         return Err("No hostname found after node id.".to_owned());
     }
@@ -53,6 +56,7 @@ fn voter(text: &str, listener: &str) -> Result<(VoterKey, VoterEndpoint), String
                 .ok_or("No colon following hostname could be found.")?,
         ),
     };
+
     let rest = rest
         .strip_prefix(':')
         .ok_or("Port section must start with a colon.")?;
@@ -131,6 +135,7 @@ mod tests {
             };
             assert_eq!(message, why, "{text}");
         }
+
         let twice = format!("1@h:1:{DIRECTORY},1@h:2:{DIRECTORY}");
         let Err(Stop::Failed(message)) = parse(&twice, "C") else {
             panic!()

@@ -20,6 +20,7 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
     let mut empty = Vec::new();
     let mut failed = BTreeMap::new();
     let mut topics = BTreeMap::new();
+
     for group in groups.into_iter().collect_set() {
         if let Some(reason) = obstacle(&group, states.get(&group).copied()) {
             failed.insert(group, reason);
@@ -33,6 +34,7 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
         }
         empty.push(group);
     }
+
     let (deleted, refused) = group_tools::delete(admin, &empty).await;
     failed.extend(refused);
     topics.retain(|group, topics| !topics.is_empty() && !failed.contains_key(group));
@@ -46,6 +48,7 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
             topic_failures.entry(group).or_insert(error);
         }
     }
+
     print_groups(&deleted, &failed)?;
     let out = &mut ForPeople::stdout();
     if !topic_failures.is_empty() {
@@ -89,6 +92,7 @@ fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Re
             "Deletion of requested streams groups ('{names}') was successful."
         );
     }
+
     writeln!(out, "\nError: Deletion of some streams groups failed:")?;
     for (group, reason) in failed {
         writeln!(
@@ -96,6 +100,7 @@ fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Re
             "* Group '{group}' could not be deleted due to: {reason}"
         )?;
     }
+
     if !deleted.is_empty() {
         writeln!(
             out,
@@ -118,6 +123,7 @@ pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTr
     });
     let id = &group.group_id;
     let mut own = BTreeSet::new();
+
     for topic in named
         .map(|topic| &topic.name)
         .filter(|topic| !inputs.contains(topic))

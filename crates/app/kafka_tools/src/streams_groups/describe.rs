@@ -60,6 +60,7 @@ fn print_state(admin: &Admin, group: &StreamsGroupDescription, verbose: bool) ->
         }
         _ => {}
     }
+
     let metadata = admin.cluster().metadata();
     let address = metadata
         .brokers
@@ -75,6 +76,7 @@ fn print_state(admin: &Admin, group: &StreamsGroupDescription, verbose: bool) ->
         group.assignment_epoch.to_string(),
         group.members.len().to_string(),
     ];
+
     let columns = &[
         Growing("GROUP", 15),
         Growing("COORDINATOR (ID)", 25),
@@ -123,6 +125,7 @@ fn print_members(group: &StreamsGroupDescription, verbose: bool) -> io::Result<(
             "MEMBER-EPOCH",
         ],
     )?;
+
     for member in &group.members {
         let target = if verbose {
             tasks("TARGET-", &member.target_assignment)
@@ -224,6 +227,7 @@ async fn print_offsets(admin: &Admin, group: &StreamsGroupDescription, verbose: 
         "LOG-END-OFFSET",
         "OFFSET-LAG",
     ])?;
+
     for (at, end) in &ends {
         let current = committed.get(at).map(|committed| committed.offset);
         let epoch = committed

@@ -27,6 +27,7 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) ->
     if args.has("export") {
         return reset::print(args, &new_offsets);
     }
+
     let out = &mut ForPeople::stdout();
     if !new_offsets.is_empty() {
         write!(
@@ -35,6 +36,7 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) ->
             "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"
         )?;
     }
+
     for (group, offsets) in &new_offsets {
         for (at, committed) in offsets {
             write!(
@@ -55,18 +57,21 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
         Err(error) => return Err(execution(&error)),
     };
     let state = group.as_ref().map_or(GroupState::Dead, |group| group.state);
+
     if !matches!(state, GroupState::Empty | GroupState::Dead) {
         print_error(&format!(
             "Assignments can only be reset if the group '{id}' is inactive, but the current state is {state}."
         ))?;
         return Ok(Offsets::new());
     }
+
     let Some(wanted) = scope(args, admin, id).await? else {
         print_error(&format!(
             "One or more topics are not part of the group '{id}'."
         ))?;
         return Ok(Offsets::new());
     };
+
     let offsets = target(args, admin, id, wanted).await?.into_iter();
     let offsets: Offsets = offsets
         .map(|(at, offset)| {
@@ -80,6 +85,7 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
             )
         })
         .collect_map();
+
     if args.has("execute") {
         admin
             .alter_group_offsets(id, &offsets)
@@ -106,10 +112,12 @@ async fn scope(
             "One of the reset scopes should be defined: --all-input-topics, --input-topic.",
         ));
     }
+
     let mut wanted = BTreeSet::new();
     for topic in args.all("input-topic") {
         wanted.extend(partitions(args, admin, topic).await?);
     }
+
     check_partitions(admin, &wanted).await?;
     let committed = admin.group_offsets(id).await?;
     Ok(wanted
@@ -130,6 +138,7 @@ async fn delete_internal_topics(
             .map(str::to_owned)
             .collect_set(),
     };
+
     let reason = match delete::delete_topics(admin, &topics).await.first() {
         None => return Ok(()),
         Some((_, error)) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {

@@ -34,6 +34,7 @@ pub(super) async fn print(admin: &Admin, group: &StreamsGroupDescription) -> Res
     if described.error_code != ErrorCode::NONE.0 {
         return Err(Stop::failed(ErrorCode(described.error_code).message()));
     }
+
     match &described.topology_description {
         Some(topology) => writeln!(ForPeople::stdout(), "{}", format(topology))?,
         None if described.topology_description_status == PLUGIN_FAILED => print_error(&format!(
@@ -63,6 +64,7 @@ fn format(topology: &TopologyDescription) -> String {
                 vec![&store.source, &store.processor],
             )
         });
+
     let part = |(title, nodes): (String, Vec<&Node>)| {
         let lines = nodes
             .iter()
@@ -81,12 +83,14 @@ fn format_node(node: &Node, all: &[&Node]) -> String {
             sorted(names)
         }
     };
+
     let before = all
         .iter()
         .filter(|other| other.successors.contains(&node.name));
     let before = or_none(&before.map(|other| other.name.clone()).collect::<Vec<_>>());
     let name = &node.name;
     let after = or_none(&node.successors);
+
     match node.node_type {
         SOURCE => format!(
             "Source: {name} (topics: [{}])\n      --> {after}",
@@ -118,6 +122,7 @@ mod tests {
             stores: vec!["counts".into()],
             successors: successors.iter().map(|name| (*name).into()).collect(),
         };
+
         let nodes = vec![
             node("in", SOURCE, &["count"]),
             node("count", 2, &["to"]),

@@ -39,6 +39,7 @@ pub fn pages() -> Vec<(String, String)> {
         let class = &plugin.connector.class;
         let definition = &plugin.connector.definition;
         let (package, name) = class.rsplit_once('.').unwrap_or(("", class));
+
         // Of two classes with one short name, that name means the first.
         let is_taken = pages.iter().any(|(file, _)| *file == format!("{name}.md"));
         let file = format!("{}.md", if is_taken { class.as_str() } else { name });
@@ -48,6 +49,7 @@ pub fn pages() -> Vec<(String, String)> {
             "sink"
         };
         index += &format!("| [{name}]({file}) | {kind} | `{package}` |\n");
+
         let policy = definition.policy();
         let is_ruled = |key: &&str| policy.knows(key) && definition.get(key).is_none();
         let undefined: Vec<_> = UNDEFINED.iter().copied().filter(is_ruled).collect();
@@ -58,6 +60,7 @@ pub fn pages() -> Vec<(String, String)> {
         );
         pages.push((file, page));
     }
+
     pages.push(("README.md".to_owned(), index));
     pages
 }

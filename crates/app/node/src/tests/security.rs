@@ -105,18 +105,21 @@ impl Fixture {
         )
         .unwrap();
         fs::write(folder.path().join("ca.pem"), own.cert.pem()).unwrap();
+
         let public = json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": URL_SAFE_NO_PAD.encode(key(1).public_key())});
         fs::write(
             folder.path().join("keys.json"),
             json!({ "keys": [public] }).to_string(),
         )
         .unwrap();
+
         let log = Arc::new(fs::File::create(folder.path().join("log")).unwrap());
         tracing_subscriber::fmt().with_writer(log).init();
         (http.tls.roots, http.timeout) = (
             Roots::Pem(Pem::Text(own.cert.pem())),
             Some(Duration::from_secs(120)),
         );
+
         let (bootstrap, admin_port) = match std::env::var("MAINSTEM_TEST_BOOTSTRAP") {
             Ok(address) => (address, None),
             Err(_) => {
@@ -136,6 +139,7 @@ impl Fixture {
                 (node.add(broker).to_string(), admin_port)
             }
         };
+
         let admin = admin_of(&bootstrap, "admin").await;
         Self {
             node,
@@ -192,6 +196,7 @@ impl Fixture {
             operation,
             permission: AclPermission::Allow,
         };
+
         let bindings: Vec<_> = operations.iter().map(binding).collect();
         assert!(
             self.admin
@@ -269,6 +274,7 @@ impl Fixture {
                 self.status(server, "", &call).await,
                 self.status(server, "nobody", &call).await,
             ];
+
             match route.need {
                 Need::Nothing => {
                     assert!(
@@ -300,6 +306,7 @@ impl Fixture {
                 .1
                 .is_ok()
         );
+
         let token = self.admin.create_token(&NewToken::default()).await.unwrap();
         // This also waits for the user and the token.
         self.allow(
@@ -309,6 +316,7 @@ impl Fixture {
             CLUSTER_NAME,
         )
         .await;
+
         let bearer = format!("Bearer {}:{}", token.id, BASE64.encode(&token.hmac));
         let wrong = format!("Bearer {}:wrong", token.id);
         let jwts = [
@@ -321,6 +329,7 @@ impl Fixture {
             .iter()
             .filter(|_| self.admin_port.is_some())
             .map(|(header, status)| (header.as_str(), *status));
+
         for &server in servers {
             let others = [
                 ("", 401),
@@ -332,6 +341,7 @@ impl Fixture {
                 ("scram", 200),
                 (&bearer, 200),
             ];
+
             for (caller, expected) in others.into_iter().chain(jwts.clone()) {
                 let (status, text) = self
                     .send(server, caller, "GET /metrics", &Value::Null)
@@ -387,6 +397,7 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
         assert_ne!(fixture.status(port, "", "GET /readyz").await, 401);
         servers.push(port);
     }
+
     let denials = |fixture: &Fixture| {
         fixture
             .audit_lines("event=denial principal=\"User:bearer\"")
@@ -400,6 +411,7 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
         assert_eq!(denials(&fixture), servers.len());
         Box::pin(groups::check(&mut fixture)).await;
     }
+
     // These come last, because they cause more denials than the audit log takes.
     Box::pin(teams::check(&mut fixture, servers[2], servers[1])).await;
     Box::pin(sql::second_service::check(&mut fixture, servers[2])).await;

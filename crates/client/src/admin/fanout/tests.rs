@@ -34,12 +34,14 @@ fn check(rounds: &[&[ItemResult]], open_after: &[&str], outcome: &str) {
             .map(|(item, _)| item)
             .collect::<Vec<_>>()
     };
+
     let mut seen = Vec::new();
     for round in rounds {
         let requested = open(&fanout);
         fanout.record(&requested, Ok(items.accept(&requested, responses(round))));
         seen.push(items.keys(&open(&fanout)).concat());
     }
+
     assert_eq!(seen, open_after);
     let shown: Vec<String> = items
         .finish(fanout.finish(Some(Duration::from_secs(1))))
@@ -93,6 +95,7 @@ fn a_broker_that_answers_amiss_cannot_confuse_or_delay() {
         &[""],
         "a=1 b:UNKNOWN_SERVER_ERROR c:UNKNOWN_SERVER_ERROR",
     );
+
     let twice = [
         Good("a", 1),
         Good("a", 9),
@@ -101,6 +104,7 @@ fn a_broker_that_answers_amiss_cannot_confuse_or_delay() {
         Good("c", 3),
     ];
     check(&[&twice], &[""], "a=1 b=2 c=3");
+
     // What is closed stays as it is.
     let late = [
         Good("a", 1),
@@ -143,6 +147,7 @@ fn only_what_kafkas_clients_retry_is_asked_again() {
             .iter()
             .all(|code| refused(*code).is_retriable())
     );
+
     for (target, error, passes) in [
         (&Target::Any, refused(ErrorCode::REBOOTSTRAP_REQUIRED), true),
         (&Target::Any, unknown.clone(), false),

@@ -96,6 +96,7 @@ impl Admin {
                     .collect())
             },
         );
+
         let described = new.await;
         let classic: Vec<String> = described
             .0
@@ -106,6 +107,7 @@ impl Admin {
         if classic.is_empty() {
             return described;
         }
+
         let responses = self.describe_classic_groups(&classic, options).await;
         let mut responses: BTreeMap<String, _> = responses.into_iter().collect_map();
         let merged = described.into_iter().map(|(group, result)| {
@@ -355,6 +357,7 @@ mod tests {
             (b"\0\x01\0\0\0\x01", None),
             (b"{}", None),
         ];
+
         for (bytes, expected) in cases {
             let read = read_assignment(Bytes::from_static(bytes)).ok();
             let names = read.map(|list| list.iter().map(ToString::to_string).collect::<Vec<_>>());

@@ -333,6 +333,7 @@ impl Admin {
                     response.error_code,
                     response.error_message.as_deref(),
                 )?;
+
                 let mut responses = Vec::new();
                 for topic in &response.responses {
                     for p in &topic.partitions {
@@ -466,6 +467,7 @@ fn read_fetched(
             read_group(group, response.error_code, partitions),
         ));
     }
+
     for group in &response.groups {
         let partitions = group.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|p| FetchedOffsets {
@@ -618,6 +620,7 @@ mod tests {
                 ..Default::default()
             }
         });
+
         let new = rows.map(|(partition_index, committed_offset, error_code)| {
             OffsetFetchResponsePartitions {
                 partition_index,
@@ -626,6 +629,7 @@ mod tests {
                 ..Default::default()
             }
         });
+
         let old = OffsetFetchResponseTopic {
             name: "t".into(),
             partitions: old.to_vec(),

@@ -119,6 +119,7 @@ impl Scripted {
                     .unwrap()
                     .groups_names;
                 self.note(broker, requested.iter().map(ToString::to_string));
+
                 // It moves while broker 1 answers about `b`.
                 let moved = broker == 1;
                 self.chosen.store(2, Relaxed);
@@ -135,6 +136,7 @@ impl Scripted {
                         ..Default::default()
                     }
                 });
+
                 let response = DeleteGroupsResponse {
                     results: results.collect(),
                     ..Default::default()
@@ -150,6 +152,7 @@ impl Scripted {
                     .collect();
                 self.note(broker, partitions.iter().map(ToString::to_string));
                 self.chosen.store(1, Relaxed);
+
                 let partitions = partitions.into_iter().map(|partition_index| {
                     let error_code = if broker == 2 {
                         self.refusal.load(Relaxed)
@@ -163,6 +166,7 @@ impl Scripted {
                         ..Default::default()
                     }
                 });
+
                 let topic = ListOffsetsTopicResponse {
                     name: requested.topics[0].name.clone(),
                     partitions: partitions.collect(),
@@ -200,6 +204,7 @@ impl Scripted {
                     leader_id,
                     ..Default::default()
                 });
+
         let topic = MetadataResponseTopic {
             name: Some("t".into()),
             partitions: partitions.collect(),
@@ -228,6 +233,7 @@ async fn scripted(chosen: i32, broken: i32) -> (Arc<Scripted>, Admin) {
         broken,
         log: Mutex::default(),
     });
+
     for (broker, listener) in (1..).zip(listeners) {
         let script = script.clone();
         tokio::spawn(async move {
@@ -246,6 +252,7 @@ async fn scripted(chosen: i32, broken: i32) -> (Arc<Scripted>, Admin) {
             }
         });
     }
+
     let bootstrap = vec![Address {
         host: "127.0.0.1".to_owned(),
         port: ports[0],
@@ -269,6 +276,7 @@ async fn a_broken_broker_does_not_lose_what_the_others_say() {
             .collect::<Vec<_>>(),
         ["of-1"]
     );
+
     let [(broker, error)] = listed.failed.as_slice() else {
         panic!("{listed:?}")
     };
@@ -337,6 +345,7 @@ async fn a_broker_is_not_asked_for_a_place_that_it_would_take_for_a_time() {
     ] {
         let (script, admin) = scripted(1, 0).await;
         script.list_offsets.store(version, Relaxed);
+
         // What the broker understands is answered all the same.
         let requested =
             [(0, spec), (1, Latest)].map(|(at, spec)| (TopicPartition::new("t", at), spec));
@@ -348,6 +357,7 @@ async fn a_broker_is_not_asked_for_a_place_that_it_would_take_for_a_time() {
             [&requested[0].0, &requested[1].0]
         );
         assert!(listed.0[1].1.is_ok());
+
         match &listed.0[0].1 {
             Ok(_) => assert!(is_asked, "{spec} in {version}"),
             Err(error) => {
@@ -375,6 +385,7 @@ async fn partitions_and_brokers_that_are_not_there_are_told_at_once() {
             ..
         })
     ));
+
     let dirs = admin.describe_log_dirs(&[NodeId(3)], None).await.only();
     assert_eq!(
         dirs.unwrap_err().code(),
@@ -391,6 +402,7 @@ fn a_failure_makes_stale_what_it_says_has_moved() {
     let lost = Error::Disconnected {
         address: "h:1".into(),
     };
+
     // After a failure: topics to ask about, coordinators still known, whether to ask who the brokers are.
     for (target, error, topics, coordinators, brokers) in [
         (
@@ -504,6 +516,7 @@ async fn a_call_ends_in_its_time_though_a_broker_is_silent() {
             })
         })
         .await;
+
         let config = Config {
             api_timeout: Duration::from_millis(200),
             request_timeout: Duration::from_secs(10),
@@ -513,6 +526,7 @@ async fn a_call_ends_in_its_time_though_a_broker_is_silent() {
         let began = std::time::Instant::now();
         let listed = admin.list_groups(&GroupFilter::default()).await;
         assert!(began.elapsed() < Duration::from_secs(2), "{listed:?}");
+
         let error = listed.and_then(BrokerResults::all).unwrap_err();
         assert!(matches!(error, Error::RequestTimeout { .. }), "{error}");
     }

@@ -41,6 +41,7 @@ fn check_pages(pages: Vec<DescribeTopicPartitionsResponse>, requested: &[&str], 
         requests.push(format!("{}{from}", names.concat()));
         collected.read(&pages.next().expect("no question is left without a page"));
     }
+
     assert_eq!(requests, requested);
     let shown = collected.finish().into_iter().map(|(topic, response)| {
         let partitions = response.map(|t| {
@@ -90,6 +91,7 @@ fn a_topic_is_answered_as_it_was_named() {
         ..Default::default()
     };
     let none = ErrorCode::NONE;
+
     for (requested, response, expected) in [
         (
             TopicRef::from("t"),

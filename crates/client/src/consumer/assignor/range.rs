@@ -49,6 +49,7 @@ fn match_racks(shares: &mut [Share<'_>], plan: &mut Plan) {
                 .push(share);
         }
     }
+
     for mut group in alike.into_values() {
         match &mut group[..] {
             [alone] if alone.racks_matter => {
@@ -76,17 +77,20 @@ fn match_co_partitioned(shares: &mut [&mut Share<'_>], plan: &mut Plan) {
                     &share.partitions[partition],
                 )
         };
+
         let Some(at) = open
             .iter()
             .position(|&consumer| shares.iter().all(|share| suits(share, consumer)))
         else {
             continue;
         };
+
         let consumer = open[at];
         for share in &mut *shares {
             share.unassigned.retain(|&other| other != partition);
             share.give(consumer, &[partition], plan);
         }
+
         if shares.iter().all(|share| share.due(consumer) == 0) {
             open.remove(at);
         }

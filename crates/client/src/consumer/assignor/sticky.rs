@@ -65,6 +65,7 @@ pub(super) fn assign(
     if members.is_empty() {
         return plan;
     }
+
     let group = Group::new(members, topics);
     let claims: Vec<Claim> = members.iter().map(|member| claim(member)).collect();
     let previous = PreviousClaims::new(&group, &claims);
@@ -75,6 +76,7 @@ pub(super) fn assign(
         true => alike::assign(&group, &previous),
         false => general::assign(&group, &previous),
     };
+
     for (number, &member) in owners.iter().enumerate() {
         if is_cooperative && previous.holds_back(number, member) {
             continue;
@@ -108,6 +110,7 @@ impl<'a> Group<'a> {
                 subscribers: subscribers.collect(),
             });
         }
+
         let racks: Vec<&Racks> = partitions.iter().map(|partition| partition.racks).collect();
         let racks_matter = racks_matter(members.iter().copied(), &racks);
         Self {

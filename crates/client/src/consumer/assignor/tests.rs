@@ -121,6 +121,7 @@ fn check(table: &str) {
         let got = written(&assignor.assign(&members, &topics(all)));
         (got != expected).then(|| format!("{line}\n    got {got}"))
     });
+
     let wrong: Vec<_> = wrong.collect();
     assert!(
         wrong.is_empty(),
@@ -158,6 +159,7 @@ fn names_are_kafkas() {
     ] {
         assert_eq!(text.parse().ok(), expected, "{text}");
     }
+
     for assignor in Assignor::ALL {
         assert_eq!(assignor.to_string().parse(), Ok(assignor));
     }
@@ -196,6 +198,7 @@ fn replicas_have_the_racks_of_their_brokers() {
         },
         rack: rack.map(str::to_owned),
     };
+
     let partition = |index, replicas: &[i32]| Partition {
         index,
         leader: None,
@@ -204,6 +207,7 @@ fn replicas_have_the_racks_of_their_brokers() {
         isr: Vec::new(),
         offline_replicas: Vec::new(),
     };
+
     let topic = Topic {
         name: "t".into(),
         id: base::TopicId::NONE,

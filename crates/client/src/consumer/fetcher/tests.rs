@@ -138,6 +138,7 @@ impl Play {
                     .into_iter()
                     .map(move |request| (node, request))
             });
+
         let epoch_requests: Vec<_> = epoch_requests.collect();
         let shown = epoch_requests.iter().map(|(node, request)| {
             format!(
@@ -224,6 +225,7 @@ fn in_epoch(leader_epoch: i32, leaders: &[i32]) -> Metadata {
         isr: Vec::new(),
         offline_replicas: Vec::new(),
     });
+
     let topic = Topic {
         name: "t".into(),
         id: TopicId::METADATA,
@@ -363,6 +365,7 @@ fn an_answer_to_an_old_question_is_ignored() {
         (|fetcher| fetcher.stop(&at(0)), &[]),
         (|fetcher| fetcher.halt(&at(0)), &[]),
     ];
+
     for (change, next) in changes {
         for code in [
             NONE,
@@ -407,6 +410,7 @@ fn what_was_consumed_moves_by_what_is_given_out() {
         play.fetcher.consume(&at(0), given.into());
         assert_eq!(consumed(&play), Some(expected));
     }
+
     play.fetcher.seek(&at(0), 3.into());
     assert_eq!(consumed(&play), Some(3));
     play.fetcher.consume(&at(1), 3.into());
@@ -497,6 +501,7 @@ fn the_leader_is_asked_again_after_any_trouble_with_a_nearer_replica() {
         (|play| play.responds(0, 2, &[(0, OUT_OF_RANGE, &[])]), &[]),
         (|play| play.prefers(0, 2, 3), &[]),
     ];
+
     for (trouble, events) in troubles {
         let mut play = Play::new(&[1], None);
         play.sends(0, &["1: 0@0"]);
@@ -666,6 +671,7 @@ fn a_position_with_an_epoch_is_checked_before_the_first_fetch() {
     play.responds(0, 1, &[]);
     play.fetcher.seek(&at(0), position(Some(1)));
     play.checks(0, &["1: 0@8 of 1"]);
+
     let error = Error::UnsupportedApi {
         address: "h".into(),
         api: protocol::ApiKey::OffsetForLeaderEpoch,
@@ -688,6 +694,7 @@ fn an_older_leader_is_believed_only_after_a_while() {
         leader_epoch: Some(4),
     };
     play.fetcher.seek(&at(0), position);
+
     for ms in [
         0, 100, 300, 700, 1500, 2500, 3500, 4500, 5500, 6500, 7500, 8500, 9500,
     ] {
@@ -698,8 +705,10 @@ fn an_older_leader_is_believed_only_after_a_while() {
             "{ms}"
         );
     }
+
     play.checks(10_500, &["1: 0@8 of 4"]);
     assert_eq!(play.told(10_500, Ok((-1, -1))), ["t-0: cut below 8"]);
+
     // Each position, and each time, has a while of its own.
     play.fetcher.seek(&at(0), position);
     play.checks(10_600, &[]);
@@ -755,11 +764,13 @@ fn a_position_in_a_topic_that_was_made_again_is_lost() {
     play.metadata
         .topics
         .insert(again.name.clone(), Arc::new(again));
+
     let lost = |play: &mut Play| -> Vec<String> {
         let plan = play.fetcher.plan(play.start, &play.metadata);
         assert!(plan.requests.is_empty() && plan.epoch_requests.is_empty());
         plan.lost.iter().map(shown).collect()
     };
+
     // What was fetched of the old one is given out first.
     assert!(lost(&mut play).is_empty());
     play.fetcher.consume(&at(0), 10.into());
@@ -792,6 +803,7 @@ fn metadata_without_topic_ids_says_nothing_of_a_topic_that_was_made_again() {
                 ..(*known).clone()
             }),
         );
+
         let plan = play.fetcher.plan(play.start, &play.metadata);
         assert_eq!(
             (plan.lost.len(), plan.requests.len()),

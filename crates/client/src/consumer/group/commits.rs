@@ -70,6 +70,7 @@ impl State {
                 },
             ))
         };
+
         let is_there = |at: &&TopicPartition| !self.fetcher.is_of_former_topic(at, &metadata);
         self.fetcher
             .assigned()
@@ -122,6 +123,7 @@ impl State {
         if offsets.is_empty() {
             return Ok(Commit::default());
         }
+
         let (response, result) = oneshot::channel();
         self.begin_commit(offsets, |committer, mut wanted| async move {
             let result = committer.commit(&mut wanted, unless).await;
@@ -148,6 +150,7 @@ impl State {
         {
             auto.due_at = now + auto.interval;
         }
+
         if offsets.is_empty() {
             return;
         }
@@ -218,6 +221,7 @@ impl State {
         if numbers.is_empty() {
             return;
         }
+
         let partitions: Partitions = numbers.keys().cloned().collect_set();
         group.requested.extend(numbers.clone());
         let committer = group.committer(&self.cluster);
@@ -262,6 +266,7 @@ impl State {
         group
             .requested
             .retain(|at, number| numbers.get(at) != Some(number));
+
         let found = match found {
             Ok(found) => found,
             // The call has already waited between its attempts. The next poll asks again.
@@ -275,6 +280,7 @@ impl State {
                 return;
             }
         };
+
         let mut begin = Vec::new();
         for (at, number) in numbers {
             if self.fetcher.number(&at) != Some(number) {
@@ -287,10 +293,12 @@ impl State {
                 }
                 continue;
             }
+
             // Ask only once.
             if let Some(group) = &mut self.group {
                 group.requested.insert(at.clone(), number);
             }
+
             match self.config.on_out_of_range.start(SystemTime::now()) {
                 Some(start) => begin.push((at, start)),
                 None => {
@@ -301,6 +309,7 @@ impl State {
                 }
             }
         }
+
         if !begin.is_empty() {
             self.begin(begin);
         }

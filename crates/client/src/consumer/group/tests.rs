@@ -109,6 +109,7 @@ impl Script {
             if code == ErrorCode::NONE {
                 self.stored.insert(topic.name.to_string(), offset);
             }
+
             let partition = OffsetCommitResponsePartition {
                 partition_index: 0,
                 error_code: code.0,
@@ -119,6 +120,7 @@ impl Script {
                 ..Default::default()
             });
         }
+
         self.commits.push(came.join(" "));
         OffsetCommitResponse {
             topics,
@@ -139,6 +141,7 @@ impl Script {
                     ..Default::default()
                 }],
             });
+
         let code = self.look_up_refusals.pop_front().unwrap_or(ErrorCode::NONE);
         OffsetFetchResponse {
             topics: topics.collect(),
@@ -154,6 +157,7 @@ async fn consumer(script: &Shared, config: Config) -> Consumer {
         initial: Duration::from_millis(1),
         max: Duration::from_millis(1),
     };
+
     // What is tried again is tried for so long.
     let api_timeout = Duration::from_millis(500);
     let bootstrap = vec![broker(script.clone()).await];
@@ -275,12 +279,14 @@ async fn a_refused_commit_in_the_background_does_not_come_back() {
         .unwrap()
         .refusals
         .push_back(ErrorCode::NOT_COORDINATOR);
+
     let mut consumer = consumer(&script, without_auto_commit()).await;
     place(&mut consumer, &[("t", 10)]);
     consumer.commit_soon();
     while script.lock().unwrap().commits.is_empty() {
         tokio::task::yield_now().await;
     }
+
     place(&mut consumer, &[("t", 20)]);
     consumer.commit_soon();
     settle(&mut consumer).await;
@@ -329,11 +335,13 @@ async fn only_what_is_not_stored_yet_is_committed_again() {
     consumer.commit_soon();
     settle(&mut consumer).await;
     assert_eq!(script.lock().unwrap().commits, ["t=10 u=5", "u=5"]);
+
     let error = consumer
         .commit_offsets(&offsets(&[("t", 11), ("u", 6)]))
         .await
         .unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+
     let script = script.lock().unwrap();
     assert_eq!(script.commits[2], "t=11 u=6");
     assert!(script.commits[3..].iter().all(|commit| commit == "u=6"));
@@ -363,6 +371,7 @@ async fn each_assignment_looks_for_what_is_committed() {
             },
         )
         .await;
+
         for times in 1..=3 {
             consumer.assign_committed([at("t")]).unwrap();
             // Nothing is committed, which is asked once.
@@ -407,6 +416,7 @@ async fn a_member_that_is_not_known_waits_before_it_looks_again() {
     ];
     script.lock().unwrap().look_up_refusals.extend(refusals);
     script.lock().unwrap().stored.insert("t".to_owned(), 7);
+
     let mut consumer = consumer(&script, Config::default()).await;
     consumer.assign_committed([at("t")]).unwrap();
     consumer.state().look_for_committed();
@@ -504,6 +514,7 @@ async fn polls_of_a_listener_count_and_leave_the_processor_to_others() {
         .unwrap()
         .due_at = due_at;
     membership.send_modify(|view| view.is_stable = false);
+
     let mut own = Consumer {
         state: state.clone(),
         listener_call: None,

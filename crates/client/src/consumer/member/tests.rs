@@ -80,6 +80,7 @@ impl Script {
                 };
                 self.requested
                     .push(format!("join {}", request.member_id.as_str()));
+
                 let protocol = request.protocols.into_iter().next().unwrap();
                 let member = JoinGroupResponseMember {
                     member_id: member_id.clone(),
@@ -130,6 +131,7 @@ impl Script {
                         partitions,
                     }
                 };
+
                 let topics = request.topics.into_iter().flatten().map(topic).collect();
                 Some(requested.respond(&OffsetFetchResponse {
                     topics,
@@ -141,6 +143,7 @@ impl Script {
                     OffsetCommitRequest::decode(&mut requested.body, requested.version).unwrap();
                 self.requested
                     .push(format!("commit @{}", request.generation_id_or_member_epoch));
+
                 let topic =
                     |topic: protocol::offset_commit::request::OffsetCommitRequestTopic| {
                         let partitions = topic.partitions.iter().map(|partition| {
@@ -155,6 +158,7 @@ impl Script {
                             ..Default::default()
                         }
                     };
+
                 let topics = request.topics.into_iter().map(topic).collect();
                 Some(requested.respond(&OffsetCommitResponse {
                     topics,
@@ -170,6 +174,7 @@ impl Script {
                     self.requested
                         .push(if joins { "join" } else { "leave" }.to_owned());
                 }
+
                 let partitions = (0..self.partitions).collect();
                 let all = vec![TopicPartitions {
                     topic_id: TopicId::METADATA.0,
@@ -203,10 +208,12 @@ impl Script {
             partitions: (0..self.partitions).map(partition).collect(),
             ..Default::default()
         };
+
         let topics = if with_topic { vec![topic] } else { Vec::new() };
         self.metadata_asked += 1;
         let starts_over = self.starts_over > 0;
         self.starts_over = self.starts_over.saturating_sub(1);
+
         let code = if starts_over {
             ErrorCode::REBOOTSTRAP_REQUIRED
         } else {
@@ -237,6 +244,7 @@ async fn coordinator_and(
         metadata_asked: 0,
         heartbeat_error: ErrorCode::NONE,
     }));
+
     let serves = script.clone();
     let address: Address = fake::listen("127.0.0.1", move |socket| {
         let script = serves.clone();
@@ -246,6 +254,7 @@ async fn coordinator_and(
         })
     })
     .await;
+
     let backoff = Backoff {
         initial: Duration::from_millis(1),
         max: Duration::from_millis(1),
@@ -292,6 +301,7 @@ async fn a_subscription_may_follow_the_end_of_another_at_once() {
         consumer.unsubscribe().await.unwrap();
         consumer.subscribe(["t"]).unwrap();
         poll_until(&mut consumer, &script, 2).await;
+
         let requested = script.lock().unwrap().requested.clone();
         assert_eq!(
             requested.iter().map(|said| said.trim()).collect::<Vec<_>>(),
@@ -322,6 +332,7 @@ async fn the_end_of_a_subscription_may_be_given_up_half_way() {
             "it waits for the commit"
         );
         consumer.subscribe(["t"]).unwrap();
+
         let requested = || {
             script
                 .lock()
@@ -331,11 +342,13 @@ async fn the_end_of_a_subscription_may_be_given_up_half_way() {
                 .map(|said| said.trim().to_owned())
                 .collect::<Vec<_>>()
         };
+
         let deadline = Instant::now() + LIMIT;
         while requested().len() < 4 {
             assert!(Instant::now() < deadline, "{:?}", requested());
             consumer.poll(STEP).await.unwrap();
         }
+
         poll_until(&mut consumer, &script, 2).await;
         assert_eq!(requested(), ["join", "commit @1", "leave", "join"]);
     }
@@ -398,6 +411,7 @@ async fn a_topic_that_may_not_be_read_is_an_error_and_the_member_stays() {
     script.lock().unwrap().topic_error = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     let mut consumer = Consumer::new(&cluster, config());
     consumer.subscribe(["t"]).unwrap();
+
     let deadline = Instant::now() + LIMIT;
     let error = loop {
         assert!(Instant::now() < deadline, "{:?}", script.lock().unwrap());
@@ -420,6 +434,7 @@ async fn a_topic_that_may_not_be_read_is_an_error_and_the_member_stays() {
         // It may be told once more, of what was asked before.
         let _ = consumer.poll(STEP).await;
     }
+
     assert!(
         !script
             .lock()
@@ -439,6 +454,7 @@ async fn a_failure_to_ask_for_topics_is_no_news_of_them() {
     let mut consumer = Consumer::new(&cluster, config());
     consumer.subscribe(["t"]).unwrap();
     poll_until(&mut consumer, &script, 2).await;
+
     let requested = {
         let mut script = script.lock().unwrap();
         script.starts_over = 3;
@@ -484,10 +500,12 @@ async fn who_is_in_no_generation_commits_nothing() {
                 ..config()
             },
         );
+
         let log = Log::default();
         consumer.on_rebalance(log.clone());
         consumer.subscribe(["t"]).unwrap();
         poll_until(&mut consumer, &script, 2).await;
+
         let at = TopicPartition::new("t", 0);
         consumer.seek(&at, 7).unwrap();
         script.lock().unwrap().heartbeat_error = ErrorCode::UNKNOWN_MEMBER_ID;
@@ -504,6 +522,7 @@ async fn who_is_in_no_generation_commits_nothing() {
                 .requested
                 .contains(&"commit @-1".to_owned())
         };
+
         let error = loop {
             let result = consumer.commit_offsets(&offsets).await;
             assert!(!unchecked(&script));
@@ -517,6 +536,7 @@ async fn who_is_in_no_generation_commits_nothing() {
         } else {
             consumer.unsubscribe().await.unwrap();
         }
+
         assert_eq!(*log.0.lock().unwrap(), ["lost"]);
         assert!(!unchecked(&script));
     }

@@ -192,12 +192,14 @@ impl Classic {
             self.is_expired = false;
             self.member.enter();
         }
+
         if self.member.is_in() && self.polls.is_stuck(now) {
             self.polls.warn();
             self.lose();
             self.member.leave(None);
             self.is_expired = true;
         }
+
         if self.member.wants_to_join()
             && self.ownership.is_settled()
             && self.member.can_request(now)
@@ -255,10 +257,12 @@ impl Classic {
             self.member.has_left();
             return NextStep::Nothing;
         }
+
         // Otherwise the response belongs to the time before the member left or expired.
         if !self.member.is_awaited(number) {
             return NextStep::Nothing;
         }
+
         match response {
             Ok(MemberResponse::MemberId(member_id)) => self.member.is_named(member_id),
             Ok(MemberResponse::Joined(round)) => self.member.has_joined(round),

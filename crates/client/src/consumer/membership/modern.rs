@@ -211,6 +211,7 @@ impl Modern {
                 })
             })
             .collect_set();
+
         let owned = self.ownership.owned();
         let revoked: Partitions = owned.difference(&target).cloned().collect_set();
         let added: Partitions = target.difference(owned).cloned().collect_set();
@@ -226,12 +227,14 @@ impl Modern {
             .iter()
             .map(|(id, name)| (name, *id))
             .collect_map();
+
         // A topic that was deleted and created again has two ids for a while. Use the one that is assigned.
         let assigned = self
             .target
             .keys()
             .filter_map(|id| Some((self.names.get(id)?, *id)));
         ids.extend(assigned);
+
         let mut owned = ById::new();
         for at in self.ownership.owned() {
             if let Some(id) = ids.get(&at.topic) {
@@ -251,6 +254,7 @@ impl Modern {
         if !self.heartbeats.can_send(now) {
             return None;
         }
+
         let (subscription, owned) = match self.heartbeats.phase() {
             // A member first gives up what it had before it joins again.
             Phase::Joining if !self.ownership.is_settled() => return None,
@@ -268,6 +272,7 @@ impl Modern {
                         Some(had),
                     ),
                 };
+
                 // Report the partitions only when no change is in progress.
                 let is_due =
                     |had: &ById| self.ownership.is_settled() && (self.owes_report || *had != owned);
@@ -275,6 +280,7 @@ impl Modern {
                 if subscription.is_none() && !is_news && !self.heartbeats.is_due(now) {
                     return None;
                 }
+
                 let had = reported_owned.cloned().unwrap_or_default();
                 let says = if is_news { owned } else { had };
                 self.reported = Some((self.subscription.clone(), says.clone()));

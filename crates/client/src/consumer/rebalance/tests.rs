@@ -79,6 +79,7 @@ fn check(events: Vec<Event>, expected: &[&str]) {
             }
             Parts => rebalance.part(),
         }
+
         // A poll that is given up and begun again changes nothing.
         for _ in 0..2 {
             let standing = GroupState {
@@ -143,6 +144,7 @@ fn what_is_others_by_now_is_lost() {
         ],
         &["lost 1", "done 7"],
     );
+
     // The response to a commit that was given up says nothing of the next.
     check(
         vec![
@@ -180,6 +182,7 @@ fn a_consumer_parts_from_all_that_it_has() {
         vec![Parts, Ends(1, Ended), Hears],
         &["commit 1: 0 1", "revoked 0 1", "done parting"],
     );
+
     // After the change under way, and in place of what else the group wants.
     check(
         vec![
@@ -201,6 +204,7 @@ fn a_consumer_parts_from_all_that_it_has() {
             "assigned 2",
         ],
     );
+
     // From a group that has put it out.
     check(
         vec![lose(8, &[0, 1]), Hears, Parts],

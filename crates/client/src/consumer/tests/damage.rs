@@ -35,12 +35,14 @@ async fn read(by: By, responses: &[Bytes], then: NextStep) -> String {
         log.insert(10, [batch(10)].into());
         log.insert(15, VecDeque::new());
     }
+
     let mut consumer = consumer(&script, LATEST, OnOutOfRange::Fail).await;
     consumer.unassign(&at(1));
     consumer.state().place(at(0), Some(0.into()), Some(15));
     let mut shown = Vec::new();
     let mut errors = 0;
     let deadline = Instant::now() + Duration::from_secs(30);
+
     while !consumer.is_finished() && errors < 6 {
         assert!(Instant::now() < deadline, "{shown:?}");
         let read = match by {
@@ -56,6 +58,7 @@ async fn read(by: By, responses: &[Bytes], then: NextStep) -> String {
                 .await
                 .map(|record| record.map(|record| record.offset).into_iter().collect()),
         };
+
         match read {
             Ok(offsets) => shown.extend(offsets.iter().map(i64::to_string)),
             Err(error) => {
@@ -71,6 +74,7 @@ async fn read(by: By, responses: &[Bytes], then: NextStep) -> String {
                 if errors % 3 != 0 {
                     continue;
                 }
+
                 shown.push(format!("!{offset}"));
                 match then {
                     NextStep::Skips => {
@@ -90,6 +94,7 @@ async fn damage_on_the_way_is_mended_and_other_damage_stays_an_error() {
     let whole = batch(5);
     let bad = damaged(&whole);
     let headless = Bytes::from(vec![0xff; 80]);
+
     // Two messages of format v1.
     let old = Bytes::from([message_of(1, 5, 0), message_of(1, 9, 100)].concat());
     let all = "0 1 2 3 4 5 6 7 8 9 10 11 12 13 14";

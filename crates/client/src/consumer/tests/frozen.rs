@@ -48,6 +48,7 @@ async fn a_frozen_leader_is_left_before_the_request_times_out() {
     .await
     .unwrap();
     assert_eq!(cluster.leader("t", 0).await.unwrap(), base::NodeId(2));
+
     let mut consumer = Consumer::new(&cluster, Config::default());
     consumer.state().place(at(0), Some(0.into()), None);
     assert!(

@@ -101,6 +101,7 @@ async fn a_position_behind_the_end_is_no_end() {
         .unwrap()
         .log
         .extend([(0, [batch(0)].into()), (5, VecDeque::new())]);
+
     let mut replay = replay_of(&script, &[5, 3]).await;
     let mut offsets = Vec::new();
     replay

@@ -177,10 +177,12 @@ impl Machine {
                 (reports || in_doubt).then(|| self.owned.clone())
             }
         };
+
         if let Some(tasks) = &tasks {
             self.reported = Some(tasks.clone());
             self.owes_report &= self.change != Change::None;
         }
+
         let heartbeat = Heartbeat {
             member_id: self.member_id.clone(),
             epoch: self.heartbeats.send(),
@@ -228,6 +230,7 @@ impl Machine {
             self.events
                 .push_back((None, StreamsEvent::Statuses(reply.statuses)));
         }
+
         self.endpoint_epoch = reply.endpoint_epoch;
         self.events.extend(
             reply

@@ -58,6 +58,7 @@ impl Accumulator {
         let mut building: BTreeMap<NodeId, Request> = BTreeMap::new();
         self.forget_idle();
         self.renew();
+
         let rules = self.rules(now);
         if self
             .transactions
@@ -66,6 +67,7 @@ impl Accumulator {
         {
             return drained;
         }
+
         if self.config.idempotent && self.identity.is_none() {
             let wants = |queue: &PartitionQueue| {
                 queue.needs_epoch() || queue.sendable(&rules) == SendReadiness::Now
@@ -73,6 +75,7 @@ impl Accumulator {
             drained.wants_identity = self.fatal.is_none() && self.busy_queues().any(wants);
             return drained;
         }
+
         let partitions = self.busy.len();
         let mut stalled = BTreeSet::new();
         let mut took = true;
@@ -85,6 +88,7 @@ impl Accumulator {
                 if queue.sendable(&rules) != SendReadiness::Now {
                     continue;
                 }
+
                 let Some(leader) = queues
                     .topic
                     .partitions
@@ -99,6 +103,7 @@ impl Accumulator {
                     drained.leaderless.insert(name.clone());
                     continue;
                 };
+
                 if let Some(transactions) = &self.transactions
                     && !transactions.may_send(&TopicPartition::new(
                         queues.topic.name.clone(),
@@ -107,11 +112,13 @@ impl Accumulator {
                 {
                     continue;
                 }
+
                 if !is_connected(leader) {
                     drained.unconnected.insert(leader);
                     stalled.insert(leader);
                     continue;
                 }
+
                 let request = building.entry(leader).or_default();
                 let is_new_to_request = request.partitions.insert((topic, partition));
                 let fits = is_new_to_request
@@ -122,6 +129,7 @@ impl Accumulator {
                     drained.requests.push((leader, done.batches));
                     request.partitions.insert((topic, partition));
                 }
+
                 if self
                     .requests
                     .get(&leader)
@@ -130,6 +138,7 @@ impl Accumulator {
                     stalled.insert(leader);
                     continue;
                 }
+
                 if let Some(batch) = queue.take() {
                     self.stalled.remove(&leader);
                     request.size += batch.size();
@@ -138,12 +147,14 @@ impl Accumulator {
                 }
             }
         }
+
         self.turn = if partitions == 0 {
             0
         } else {
             (self.turn + 1) % partitions
         };
         self.note_stalled(now, &stalled);
+
         for (leader, request) in building {
             if !request.batches.is_empty() {
                 *self.requests.entry(leader).or_default() += 1;
@@ -197,6 +208,7 @@ impl Accumulator {
                 .map(|created| created + self.config.delivery_timeout);
             ready.into_iter().chain(expires).min()
         });
+
         let request = self
             .transactions
             .as_ref()

@@ -69,6 +69,7 @@ impl Accumulator {
         let queue = self.queue_of(&batch);
         let is_given_up = queue.landed(batch.order);
         queue.last_error = outcome.as_ref().err().cloned();
+
         let verdict = match &outcome {
             Ok(_) => Verdict::Delivered,
             Err(_) if is_failed => Verdict::Failed,
@@ -84,6 +85,7 @@ impl Accumulator {
                 verdict => verdict,
             },
         };
+
         let stale = !has_moved && outcome.as_ref().is_err_and(Error::needs_metadata);
         match verdict {
             Verdict::Delivered => {
@@ -148,6 +150,7 @@ impl Accumulator {
         let Some(deadline) = now.checked_sub(after) else {
             return;
         };
+
         let mut waiting = Vec::new();
         let mut flying = Vec::new();
         self.each_busy_queue(|queue| {
@@ -167,6 +170,7 @@ impl Accumulator {
                 );
             }
         });
+
         let late = |topic: &str, partition: i32, last: Option<Error>| {
             let partition = format!("{topic}-{partition}");
             Error::DeliveryTimeout {
@@ -175,6 +179,7 @@ impl Accumulator {
                 last: last.map(Box::new),
             }
         };
+
         for (delivery, last) in flying {
             let last = last.unwrap_or_else(|| Error::Awaited {
                 what: "the response to the last attempt".to_owned(),
@@ -187,6 +192,7 @@ impl Accumulator {
                 self.failure.get_or_insert(error);
             }
         }
+
         for (batch, last) in waiting {
             let error = late(batch.topic(), batch.partition(), last);
             self.give_up(batch, Err(error));
@@ -228,6 +234,7 @@ impl Accumulator {
         let error = outcome.as_ref().err().cloned();
         let records = count_of(&batch);
         let bytes = batch.size() as u64;
+
         // A batch that had expired in flight has failed for its callers, whatever the broker says.
         let is_news = batch.complete(outcome);
         if error.is_none() && is_news {
@@ -237,6 +244,7 @@ impl Accumulator {
         } else {
             self.stats.failed_records += records;
         }
+
         if let Some(error) = error.filter(|_| is_news) {
             self.failure.get_or_insert(error);
         }

@@ -26,18 +26,21 @@ impl Play {
             ..Default::default()
         };
         change(&mut config);
+
         let backoff = Backoff {
             initial: Duration::from_millis(100),
             max: Duration::from_secs(1),
         };
         let mut accumulator = Accumulator::new(config, backoff, 1);
         accumulator.set_topic(topic(&PARTITIONS));
+
         if accumulator.config.idempotent {
             accumulator.set_identity(Identity {
                 id: ProducerId(7),
                 epoch: ProducerEpoch(0),
             });
         }
+
         let mut play = Self {
             accumulator,
             start: Instant::now(),
@@ -307,6 +310,7 @@ fn a_lost_sequence_starts_an_epoch_where_the_old_one_is_finished() {
     play.append(0, 1, 4);
     play.responds(1, "0/0+4", ErrorCode::INVALID_RECORD);
     play.responds(1, "0/4+4", ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+
     // Partition 1 still has a batch of the old epoch under way.
     play.sends(2, &["1: 0/e1:0+4"]);
     play.responds(3, "1/0+4", ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -315,6 +319,7 @@ fn a_lost_sequence_starts_an_epoch_where_the_old_one_is_finished() {
     play.sends(201, &["2: 1/e1:0+4"]);
     play.responds(202, "0/e1:0+4", ErrorCode::NONE);
     play.responds(202, "1/e1:0+4", ErrorCode::NONE);
+
     let invalid = ["INVALID_RECORD"; 4].join(" ");
     assert_eq!(
         play.outcomes(),
@@ -385,6 +390,7 @@ fn memory_is_bounded_and_freed() {
     let mut play = Play::new(|config| config.buffer_memory = 1000);
     let (appended, ticket) = fill(&mut play);
     assert!((7..10).contains(&appended), "{appended}");
+
     // Batches on their way out will make room; the open one goes on lingering.
     let drained = play.accumulator.drain(play.at(0), |_| true);
     let batches: Vec<Batch> = drained
@@ -394,6 +400,7 @@ fn memory_is_bounded_and_freed() {
         .collect();
     assert_eq!(batches.len() + 1, play.accumulator.outstanding().len());
     assert!(play.accumulator.memory.is_exhausted());
+
     for batch in batches {
         let ack = Ack {
             base_offset: Some(0),
@@ -402,6 +409,7 @@ fn memory_is_bounded_and_freed() {
         play.accumulator
             .batch_ended(play.at(1), NodeId(1), batch, Ok(ack));
     }
+
     assert!(play.try_append(1, 0).is_err(), "who waits comes first");
     assert!(play.append_from(&ticket, 1, 0).is_ok());
     assert!(play.try_append(1, 0).is_ok());
@@ -481,6 +489,7 @@ fn a_batch_too_large_for_the_broker_goes_in_halves() {
     play.sends(2, &["1: 0/2+1", "1: 0/3+1"]);
     assert_eq!(play.outcomes(), "100 101 . . 100 101 102 103");
     play.responds(3, "0/2+1", ErrorCode::NONE);
+
     // One record cannot be divided.
     play.responds(3, "0/3+1", ErrorCode::MESSAGE_TOO_LARGE);
     assert_eq!(
@@ -545,6 +554,7 @@ fn transactional() -> Play {
             second_protocol: true,
             raises_epochs: true,
         });
+
     let now = play.at(0);
     for response in [
         CoordinatorResponse::Coordinator(NodeId(1)),
@@ -556,6 +566,7 @@ fn transactional() -> Play {
         let request = play.accumulator.next_coordinator_request(now).unwrap();
         play.accumulator.on_response(now, &request, Ok(response));
     }
+
     assert!(matches!(
         play.try_append(0, 0),
         Err(AppendError::Failed(Error::NotInTransaction))
@@ -575,6 +586,7 @@ fn the_end_of_a_transaction_waits_for_its_batches_and_brings_an_epoch() {
     play.responds(1, "0/0+4", ErrorCode::NONE);
     assert_eq!(play.accumulator.next_coordinator_request(play.at(1)), None);
     play.responds(1, "0/4+1", ErrorCode::NONE);
+
     let request = play
         .accumulator
         .next_coordinator_request(play.at(1))
@@ -583,6 +595,7 @@ fn the_end_of_a_transaction_waits_for_its_batches_and_brings_an_epoch() {
         request,
         CoordinatorRequest::End { commit: true, .. }
     ));
+
     let next = Identity {
         id: ProducerId(7),
         epoch: ProducerEpoch(1),
@@ -606,6 +619,7 @@ fn an_abort_gives_up_what_was_not_sent() {
     play.accumulator.end_transaction(false).unwrap();
     assert_eq!(play.accumulator.next_coordinator_request(play.at(0)), None);
     assert_eq!(play.outcomes(), ". . . . error error error error");
+
     // What a broker may have is sent until it is known.
     play.responds(1, "0/0+4", ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(play.accumulator.next_coordinator_request(play.at(1)), None);
@@ -757,10 +771,12 @@ fn what_lingers_goes_when_nothing_else_makes_room() {
     play.append(0, 0, 4);
     play.append(0, 1, 1);
     play.sends(0, &["1: 0/0+4"]);
+
     let Err(AppendError::Full { size }) = play.try_append(0, 1) else {
         panic!("there is no room")
     };
     let ticket = play.accumulator.queue_up(size);
+
     // What is under way may make room.
     play.sends(1, &[]);
     play.accumulator.set_topic(topic(&[0, 2]));
@@ -784,6 +800,7 @@ fn a_topic_that_lost_partitions_takes_records_for_the_rest() {
                 Err(other) => panic!("{other:?}"),
             }
         }
+
         let record = NewRecord {
             key: Some(b"k"),
             ..Default::default()
@@ -829,6 +846,7 @@ fn a_lost_sequence_does_not_stop_the_partitions_of_a_broker_that_is_well() {
     for partition in 0..3 {
         play.append(2, partition, 4);
     }
+
     play.sends(2, &["1: 2/e1:0+4 0/e1:0+4"]);
     // One epoch is enough for all partitions that lost a sequence of the one before.
     play.accumulator.set_topic(topic(&[1, 2, 1]));
@@ -929,6 +947,7 @@ fn partitions_without_batches_cost_nothing() {
     for partition in 0..1000 {
         play.append(0, partition, 1);
     }
+
     let drained = play.accumulator.drain(play.at(10), |_| true);
     assert_eq!(play.accumulator.busy.len(), 1000);
     for batch in drained
@@ -943,6 +962,7 @@ fn partitions_without_batches_cost_nothing() {
         play.accumulator
             .batch_ended(play.at(11), NodeId(1), batch, Ok(ack));
     }
+
     play.append(12, 7, 4);
     play.sends(12, &["1: 7/1+4"]);
     assert_eq!(play.accumulator.busy, [(0, 7)]);
@@ -955,6 +975,7 @@ fn topics_that_nobody_writes_to_are_not_asked_about() {
     other.name = "other".into();
     play.accumulator.set_topic(other.into());
     play.append(0, 0, 4);
+
     let idle = MAX_IDLE.as_millis() as u64;
     for (ms, expected) in [(0, &["t"][..]), (idle - 1, &["t"]), (idle, &["t"])] {
         let topics = play.accumulator.topics(play.at(ms));
@@ -964,6 +985,7 @@ fn topics_that_nobody_writes_to_are_not_asked_about() {
             "{ms}"
         );
     }
+
     play.sends(0, &["1: 0/0+4"]);
     play.responds(1, "0/0+4", ErrorCode::NONE);
     assert_eq!(play.accumulator.topics(play.at(idle - 1)).len(), 1);
@@ -1007,10 +1029,12 @@ fn a_producer_that_is_dropped_ends_its_transaction_first() {
             assert_eq!(play.accumulator.next_coordinator_request(play.at(1)), None);
             play.responds(1, "0/0+4", ErrorCode::NONE);
         }
+
         assert!(
             !play.accumulator.is_finished(play.at(1)),
             "{end:?} {is_delivered}"
         );
+
         let request = play
             .accumulator
             .next_coordinator_request(play.at(1))
@@ -1018,6 +1042,7 @@ fn a_producer_that_is_dropped_ends_its_transaction_first() {
         let CoordinatorRequest::End { commit, .. } = request else {
             panic!("{request:?}")
         };
+
         assert_eq!(commit, expected, "{end:?} {is_delivered}");
         let next = Identity {
             id: ProducerId(7),
@@ -1044,6 +1069,7 @@ fn a_producer_that_is_dropped_aborts_what_its_coordinator_refuses_to_commit() {
         matches!(request, CoordinatorRequest::End { commit: true, .. }),
         "{request:?}"
     );
+
     let refusal = Error::refused("tx", ErrorCode::TRANSACTION_ABORTABLE.0, None);
     play.accumulator
         .on_response(play.at(2), &request, Err(refusal));

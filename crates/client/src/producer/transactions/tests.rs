@@ -217,6 +217,7 @@ fn the_first_protocol_adds_before_it_sends() {
     );
     play.sends(2, "1: add t-2 at 0");
     play.responds(3, partitions(&[(2, ErrorCode::NONE)]));
+
     let offsets = play.offsets();
     play.sends(3, "1: add g");
     play.responds(3, CoordinatorResponse::OffsetsAdded);
@@ -225,6 +226,7 @@ fn the_first_protocol_adds_before_it_sends() {
     play.sends(3, "2: offsets t-0 t-1");
     play.responds(3, partitions(&[(0, ErrorCode::NONE), (1, ErrorCode::NONE)]));
     assert_eq!(shown(&offsets), "ok");
+
     let ended = play.transactions.end(true).unwrap();
     // A batch is under way.
     play.sends_with(4, true, "-");
@@ -280,6 +282,7 @@ fn a_failed_batch_is_followed_by_an_abort_and_another_epoch() {
             Err(Error::TransactionAborted { .. })
         ));
         assert!(play.transactions.check_open().is_err());
+
         let ended = play.transactions.end(false).unwrap();
         play.sends_with(1, true, "-");
         for request in requests {
@@ -294,6 +297,7 @@ fn a_failed_batch_is_followed_by_an_abort_and_another_epoch() {
                 _ => play.responds(2, CoordinatorResponse::Identity(identity(1))),
             }
         }
+
         assert_eq!((shown(&ended).as_str(), play.state()), ("ok", "ready"));
         assert_eq!(play.transactions.identity(), Some(identity(epoch)));
     }
@@ -611,6 +615,7 @@ fn a_commit_that_fails_when_nobody_waits_is_aborted_by_the_next_beginning() {
     play.sends(0, "1: abort 0");
     play.responds(0, CoordinatorResponse::Ended(Some(identity(1))));
     assert_eq!(play.state(), "ready");
+
     // Whoever begins hears once what became of the commit.
     assert!(matches!(
         play.transactions.begin(),
@@ -630,6 +635,7 @@ fn what_a_coordinator_may_have_heard_of_is_aborted_there() {
             } else {
                 play.transactions.add_partition(TopicPartition::new("t", 0));
             }
+
             play.sends(0, &format!("1: {what}"));
             if is_lost_first {
                 play.loses(0);
@@ -638,8 +644,10 @@ fn what_a_coordinator_may_have_heard_of_is_aborted_there() {
                 play.transactions.end(false).unwrap();
                 play.loses(0);
             }
+
             play.sends(100, "coordinator");
             play.responds(100, CoordinatorResponse::Coordinator(NodeId(3)));
+
             // To be told of it is the only way to know, and it must be told before the end.
             play.sends(100, &format!("3: {what}"));
             let added = if what == "add g" {

@@ -24,6 +24,7 @@ async fn brokers_are_described() {
     let described = admin.describe_cluster(options).await.unwrap();
     assert_eq!(described.cluster_id, cluster.metadata().cluster_id);
     assert_eq!(described.controller, Some(ONE));
+
     let [broker] = described.brokers.as_slice() else {
         panic!("{described:?}")
     };
@@ -45,10 +46,12 @@ async fn features_are_described_and_tried() {
         admin.describe_features(Some(ONE)).await.unwrap().supported,
         features.supported
     );
+
     let level = features.finalized["metadata.version"];
     let supported = features.supported["metadata.version"];
     assert!((supported.min..=supported.max).contains(&level));
     assert!(features.finalized_epoch.is_some());
+
     let update = |feature: &str, version_level, upgrade_type| {
         [FeatureUpdate {
             feature: feature.to_owned(),
@@ -56,6 +59,7 @@ async fn features_are_described_and_tried() {
             upgrade_type,
         }]
     };
+
     let same = update("metadata.version", level, UpgradeType::Upgrade);
     admin.update_features(&same, true).await.only().unwrap();
     let unknown = update("no.such.feature", 1, UpgradeType::Upgrade);
@@ -99,6 +103,7 @@ async fn voters_are_added_and_removed_by_the_active_controller() {
         [ErrorCode::VOTER_NOT_FOUND, ErrorCode::UNSUPPORTED_VERSION].contains(&removed),
         "{removed}"
     );
+
     let endpoint = client::admin::QuorumEndpoint {
         listener: "CONTROLLER".to_owned(),
         address: "127.0.0.1:1".parse().unwrap(),

@@ -204,6 +204,7 @@ async fn client_metrics_and_groups_are_listed() {
         .await
         .all::<Vec<_>>()
         .unwrap();
+
     let listed = until("both", async || {
         let types = [ResourceType::ClientMetrics, ResourceType::Group];
         let listed = admin.list_config_resources(&types).await.unwrap();
@@ -213,12 +214,14 @@ async fn client_metrics_and_groups_are_listed() {
     let is_asked =
         |resource: &Resource| matches!(resource, Resource::ClientMetrics(_) | Resource::Group(_));
     assert!(listed.iter().all(is_asked), "{listed:?}");
+
     let all = admin.list_config_resources(&[]).await.unwrap();
     assert!(
         all.iter()
             .any(|resource| matches!(resource, Resource::Broker(_))),
         "{all:?}"
     );
+
     let entries = admin
         .describe_configs(&[group], &Default::default())
         .await

@@ -55,12 +55,14 @@ async fn join(cluster: &Cluster, group: &str, topic: &str) -> (Connection, Strin
         }],
         ..Default::default()
     };
+
     // The coordinator may still be loading.
     request.member_id = until("a member id", async || {
         let joined = connection.request(&request).await.unwrap();
         (joined.error_code == ErrorCode::MEMBER_ID_REQUIRED.0).then_some(joined.member_id)
     })
     .await;
+
     let joined = connection.request(&request).await.unwrap();
     assert_eq!(ErrorCode(joined.error_code), ErrorCode::NONE);
     let assignment = SyncGroupRequestAssignment {
@@ -76,6 +78,7 @@ async fn join(cluster: &Cluster, group: &str, topic: &str) -> (Connection, Strin
         assignments: vec![assignment],
         ..Default::default()
     };
+
     let synced = connection.request(&request).await.unwrap();
     assert_eq!(ErrorCode(synced.error_code), ErrorCode::NONE);
     (connection, joined.member_id.to_string())
@@ -154,12 +157,14 @@ async fn groups_are_listed_by_state_type_and_protocol() {
     let stable = environment::unique("stable");
     let empty = environment::unique("empty");
     join(&cluster, &stable, &topic).await;
+
     let offsets = [(TopicPartition::new(topic.as_str(), 0), committed(1))].into();
     admin
         .alter_group_offsets(&empty, &offsets)
         .await
         .only()
         .unwrap();
+
     let listed = async |filter: GroupFilter| {
         let listed = admin.list_groups(&filter).await.unwrap().all().unwrap();
         let ours = listed
@@ -168,6 +173,7 @@ async fn groups_are_listed_by_state_type_and_protocol() {
         ours.map(|group| (group.group_id, group.state, group.group_type))
             .collect::<Vec<_>>()
     };
+
     let classic = Some(GroupType::Classic);
     let is_stable = (stable.clone(), Some(GroupState::Stable), classic);
     let is_empty = (empty.clone(), Some(GroupState::Empty), classic);
@@ -175,21 +181,25 @@ async fn groups_are_listed_by_state_type_and_protocol() {
         listed(GroupFilter::default()).await,
         [is_empty.clone(), is_stable.clone()]
     );
+
     let states = GroupFilter {
         states: vec![GroupState::Stable],
         ..Default::default()
     };
     assert_eq!(listed(states).await, std::slice::from_ref(&is_stable));
+
     let types = GroupFilter {
         types: vec![GroupType::Classic],
         ..Default::default()
     };
     assert_eq!(listed(types).await.len(), 2);
+
     let types = GroupFilter {
         types: vec![GroupType::Share],
         ..Default::default()
     };
     assert!(listed(types).await.is_empty());
+
     let protocols = GroupFilter {
         protocol_types: vec!["consumer".to_owned()],
         ..Default::default()

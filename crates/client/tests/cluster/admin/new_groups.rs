@@ -37,6 +37,7 @@ async fn a_consumer_group_is_described() {
         topic_partitions: Some(Vec::new()),
         ..Default::default()
     };
+
     // The coordinator may still be loading.
     let joined = until("joined", async || {
         let joined = connection.request(&request).await.unwrap();
@@ -52,6 +53,7 @@ async fn a_consumer_group_is_described() {
         if member.target_assignment.as_ref() == Some(&target) {
             return Some(described);
         }
+
         // A topic that the coordinator did not know yet is found when a member is heard.
         let member_epoch = member.member_epoch.unwrap();
         connection
@@ -69,6 +71,7 @@ async fn a_consumer_group_is_described() {
         (GroupType::Consumer, "uniform")
     );
     assert!(described.group_epoch >= Some(joined.member_epoch));
+
     let [member] = described.members.as_slice() else {
         panic!("{described:?}")
     };
@@ -78,6 +81,7 @@ async fn a_consumer_group_is_described() {
     );
     assert!(member.member_epoch >= Some(joined.member_epoch) && member.upgraded == Some(true));
     assert_eq!(member.subscribed_topics, [topic.as_str()]);
+
     // A classic question about it is answered as if it were not there.
     let classic = admin
         .describe_classic_groups(std::slice::from_ref(&group), Default::default())
@@ -213,12 +217,14 @@ async fn a_streams_group_is_described() {
         client_tags: Some(Vec::new()),
         ..Default::default()
     };
+
     // The coordinator may still be loading.
     until("joined", async || {
         let joined = connection.request(&request).await.unwrap();
         (joined.error_code == ErrorCode::NONE.0).then_some(joined)
     })
     .await;
+
     let described = until("assigned", async || {
         let described = admin
             .describe_streams_groups(std::slice::from_ref(&group), Default::default())
@@ -230,6 +236,7 @@ async fn a_streams_group_is_described() {
         if !member.target_assignment.active.is_empty() {
             return Some(described);
         }
+
         // The broker waits for more members before it assigns, and looks again when one is heard.
         let alive = StreamsGroupHeartbeatRequest {
             group_id: group.as_str().into(),
@@ -241,11 +248,13 @@ async fn a_streams_group_is_described() {
         None
     })
     .await;
+
     let topology = described.topology.unwrap();
     assert_eq!(
         topology.subtopologies.unwrap()[0].source_topics,
         [topic.as_str()]
     );
+
     let [member] = described.members.as_slice() else {
         panic!("one member")
     };

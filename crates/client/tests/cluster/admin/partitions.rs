@@ -25,6 +25,7 @@ async fn elections_say_where_none_is_needed() {
         refusal(answers.next().unwrap().1),
         ErrorCode::ELECTION_NOT_NEEDED
     );
+
     let unclean = admin
         .elect_leaders(ElectionType::Unclean, &[at])
         .await
@@ -60,6 +61,7 @@ async fn reassignments_are_refused_each_apart() {
             .is_empty()
     );
     assert!(admin.list_reassignments(None).await.unwrap().is_empty());
+
     let asked = [(at.clone(), Some(vec![NodeId(4711)])), (beyond, None)].into();
     let mut answers = admin.alter_reassignments(&asked, true).await.into_iter();
     assert_eq!(
@@ -70,6 +72,7 @@ async fn reassignments_are_refused_each_apart() {
         refusal(answers.next().unwrap().1),
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
+
     let cancel = admin
         .alter_reassignments(&[(at, None)].into(), true)
         .await
@@ -98,6 +101,7 @@ async fn replicas_move_between_log_directories() {
         .await
         .only()
         .unwrap();
+
     let nowhere = [(replica, "/no/such/directory".to_owned())].into();
     assert_eq!(
         refusal(admin.alter_replica_log_dirs(&nowhere).await.only()),

@@ -110,6 +110,7 @@ async fn a_filter_names_each_type_once_or_not_at_all() {
         strict: true,
     };
     assert!(admin.describe_quotas(&filter).await.unwrap().is_empty());
+
     let mixed = [
         (QuotaEntityType::Ip, QuotaMatch::Any),
         (QuotaEntityType::User, QuotaMatch::Any),

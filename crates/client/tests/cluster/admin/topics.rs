@@ -28,6 +28,7 @@ async fn topics_are_created_each_apart() {
     let two = environment::unique("two");
     let mut configured = new_topic(&one, 2);
     configured.configs = vec![("retention.ms".to_owned(), "1000".to_owned())];
+
     let asked = [
         configured,
         new_topic("a/b", 1),
@@ -48,12 +49,14 @@ async fn topics_are_created_each_apart() {
         answers[1].1.as_ref().unwrap_err().code(),
         Some(ErrorCode::INVALID_TOPIC_EXCEPTION)
     );
+
     let created = answers[2].1.as_ref().unwrap();
     assert_eq!(
         (created.partitions, created.replication_factor),
         (Some(1), Some(1))
     );
     assert!(!created.id.is_none());
+
     let again = admin
         .create_topics(&asked[2..3], CreateOptions::default())
         .await
@@ -71,6 +74,7 @@ async fn a_trial_creates_nothing() {
     };
     let mut topic = new_topic(&name, 3);
     topic.configs = vec![("retention.ms".to_owned(), "1000".to_owned())];
+
     let created = admin.create_topic(&topic, trial).await.unwrap();
     let configs = created.configs.unwrap();
     let retention = configs
@@ -78,6 +82,7 @@ async fn a_trial_creates_nothing() {
         .find(|config| config.name == "retention.ms")
         .unwrap();
     assert_eq!(retention.value.as_deref(), Some("1000"));
+
     let described = admin
         .describe_topics(&[name.as_str().into()], Default::default())
         .await
@@ -98,6 +103,7 @@ async fn topics_are_described_by_name_and_id_in_pages() {
             .unwrap();
         ids.insert(name.clone(), created.id);
     }
+
     let missing = environment::unique("missing");
     let asked: Vec<TopicRef> = vec![
         names[0].as_str().into(),
@@ -106,6 +112,7 @@ async fn topics_are_described_by_name_and_id_in_pages() {
         ids[&names[0]].into(),
         TopicId(uuid::Uuid::from_u128(77)).into(),
     ];
+
     for page_size in [1, 2, 2000] {
         let options = DescribeTopicsOptions {
             authorized_operations: true,
@@ -127,6 +134,7 @@ async fn topics_are_described_by_name_and_id_in_pages() {
                 .collect::<Vec<_>>(),
             asked
         );
+
         let mut answers = answers.into_iter().map(|(_, answer)| answer);
         let first = answers.next().unwrap().unwrap();
         assert_eq!(
@@ -213,6 +221,7 @@ async fn topics_are_deleted_by_name_and_id() {
                 .id,
         );
     }
+
     let missing = environment::unique("missing");
     let asked: [TopicRef; 4] = [
         names[0].as_str().into(),

@@ -38,6 +38,7 @@ async fn begin(cluster: &Cluster, transactional_id: &str, at: &TopicPartition) -
         producer_epoch: -1,
         ..Default::default()
     };
+
     let producer = until("a producer id", async || {
         let answer = coordinator.request(&request).await.unwrap();
         (answer.error_code == 0).then_some(answer)
@@ -61,6 +62,7 @@ async fn begin(cluster: &Cluster, transactional_id: &str, at: &TopicPartition) -
         (code == 0).then_some(())
     })
     .await;
+
     let open = Open {
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,
@@ -88,6 +90,7 @@ async fn write(
             ..Default::default()
         })
         .unwrap();
+
     let partition = PartitionProduceData {
         index: at.partition,
         records: Some(batch.build().into()),
@@ -113,8 +116,10 @@ async fn write(
             .request_in(&request, 11)
             .await
             .unwrap();
+
         let answer = &answer.responses[0].partition_responses[0];
         let code = ErrorCode(answer.error_code);
+
         // A topic is known to all before its leader has made its log.
         assert!(
             matches!(code, ErrorCode::NONE | ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -253,6 +258,7 @@ async fn a_hanging_transaction_is_aborted_in_its_partition() {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     admin.abort_transaction(&abort).await.unwrap();
+
     let producers = admin.describe_producers(&[at], None).await.only().unwrap();
     assert_eq!(
         (producers.len(), producers[0].transaction_start_offset),

@@ -69,11 +69,13 @@ async fn the_follower_in_the_rack_serves_until_it_dies() {
         };
         consumers.push((reader(&cluster, &topic, config).await, served_by));
     }
+
     fill(&cluster, &topic, 1, 0..100).await;
     for (consumer, served_by) in &mut consumers {
         assert_eq!(read(consumer, 100).await, numbers(0..100));
         assert_eq!(consumer.preferred_replica(&at), *served_by);
     }
+
     kill(near).await;
     assert_eq!(leader(&cluster, &at, |_| true).await, far);
     fill(&cluster, &topic, 1, 100..200).await;

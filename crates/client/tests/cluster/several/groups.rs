@@ -131,10 +131,12 @@ async fn member_vanishes(protocol: GroupProtocol) {
             }
         });
     }
+
     let mut stays = Consumer::new(&cluster, brief());
     stays.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut stays], |assigned, _| sizes(assigned) == [2]).await;
     fill(&cluster, &topic, PARTITIONS, 0..100).await;
+
     let mut read = poll_until(&mut [&mut stays], |_, read| read.len() == 50).await;
     runtime.shutdown_background();
     read.extend(

@@ -63,6 +63,7 @@ async fn a_group_of_any_kind_outlives_its_coordinator() {
     let mut second = join();
     all_know(&mut [&mut first, &mut second]).await;
     kill(Admin::new(&cluster).find_coordinator(&group).await.unwrap()).await;
+
     let mut third = join();
     all_know(&mut [&mut first, &mut second, &mut third]).await;
     first.leave().await;

@@ -64,6 +64,7 @@ impl Stream {
                     tokio::time::sleep(STEP).await;
                 }
             }
+
             producer.flush().await.unwrap();
             deliveries
         });
@@ -88,6 +89,7 @@ impl Stream {
             .expect("it flushes")
             .unwrap();
         let mut expected: BTreeMap<i32, Vec<(Option<i64>, String)>> = BTreeMap::new();
+
         for (number, delivery) in deliveries.iter().enumerate() {
             let delivered = delivery.wait().await.unwrap();
             expected
@@ -95,11 +97,13 @@ impl Stream {
                 .or_default()
                 .push((delivered.offset, number.to_string()));
         }
+
         assert!(
             deliveries.len() > 500,
             "only {} were sent",
             deliveries.len()
         );
+
         let found = read_all(cluster, topic).await;
         assert_eq!(
             found.keys().collect::<Vec<_>>(),
@@ -162,6 +166,7 @@ async fn records_are_there_once_and_in_order_while_leaders_move() {
     let cluster = cluster().await;
     let topic = topic(&cluster, "moved", &[&[1, 2], &[2, 3], &[3, 1]], &[]).await;
     let stream = Stream::start(&cluster, &topic);
+
     // Two are moved to other brokers, one after the other; with the last only the order of replicas changes.
     for (partition, replicas) in [
         (0, [2, 3]),
@@ -310,11 +315,13 @@ async fn records_that_no_broker_takes_in_time_are_given_up() {
 async fn a_refusal_that_names_the_new_leader_is_enough() {
     let others = cluster().await;
     let mut config = config();
+
     // The first paces metadata, the second cuts short the pause of all that is repeated.
     config.backoff = Backoff {
         initial: 10 * LIMIT,
         max: 2 * STEP,
     };
+
     let cluster = Cluster::connect(config).await.unwrap();
     let topic = topic(&others, "hinted", &EVERYWHERE[..1], &[]).await;
     let at = TopicPartition::new(topic.as_str(), 0);
@@ -324,6 +331,7 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
         .assign_topic(&topic, &[], Start::Earliest, End::Never)
         .await
         .unwrap();
+
     for (end, leader, consumer_is_first) in [
         (1, 1, false),
         (2, 2, true),
@@ -337,6 +345,7 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
             &[leader, leader % 3 + 1, (leader + 1) % 3 + 1],
         )
         .await;
+
         let knows = || cluster.metadata().leader(&topic, 0) == Some(NodeId(leader));
         if consumer_is_first {
             until("a hint for the consumer", async || {
@@ -345,6 +354,7 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
             })
             .await;
         }
+
         let record = Record {
             topic: &topic,
             value: Some(b"v"),

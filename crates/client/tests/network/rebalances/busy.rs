@@ -22,6 +22,7 @@ async fn heartbeats_go_on_while_the_program_computes() {
     place.fill(1, 0..10).await;
     let mut member = place.member(config(Assignor::Range));
     read(&mut member, 10).await;
+
     let heartbeats = Arc::new(AtomicU64::new(0));
     let counted = heartbeats.clone();
     place.proxy.set_rule(move |exchange| {
@@ -31,6 +32,7 @@ async fn heartbeats_go_on_while_the_program_computes() {
         );
         Fate::Pass
     });
+
     // Nothing is awaited here.
     eventually("heartbeats", || {
         (heartbeats.load(Ordering::Relaxed) >= 5).then_some(())
@@ -51,6 +53,7 @@ async fn who_comes_back_too_late_hears_of_a_loss() {
     let mut first = place.member(config());
     first.on_rebalance(log.clone());
     read(&mut first, 10).await;
+
     let mut second = place.member(config());
     // What the first has read it has not committed.
     let mut again = BTreeSet::new();
@@ -59,6 +62,7 @@ async fn who_comes_back_too_late_hears_of_a_loss() {
         assert!(began.elapsed() < LIMIT, "{again:?}");
         again.extend(poll(&mut second).await);
     }
+
     assert_eq!(log.take(), ["assigned 0 1"]);
     while sizes(&[&first]) != [1] {
         assert!(began.elapsed() < LIMIT, "{:?}", log.take());

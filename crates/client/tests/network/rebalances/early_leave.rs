@@ -79,6 +79,7 @@ async fn a_classic_member_leaves_at_any_step() {
         rebalance_timeout: SESSION,
         ..group::Config::new("g")
     };
+
     for step in 0..=CLASSIC_STEPS {
         let count = place.proxy.faults() + step;
         let mut first = Member::join(&place.cluster, config.clone(), Empty);
@@ -103,6 +104,7 @@ async fn a_classic_consumer_leaves_at_any_step() {
         max_poll_interval: SESSION,
         ..config(Assignor::Range)
     };
+
     for step in 0..=CLASSIC_STEPS {
         let count = place.proxy.faults() + step;
         let first = place.member(config.clone());
@@ -163,6 +165,7 @@ async fn a_streams_member_leaves_at_any_step() {
         epoch: 0,
         subtopologies: vec![part],
     };
+
     for step in 0..=HEARTBEAT_STEPS {
         let count = place.proxy.faults() + step;
         let member = StreamsMember::join(&place.cluster, StreamsConfig::new("g", topology.clone()));
@@ -192,6 +195,7 @@ async fn a_share_consumer_leaves_at_any_step() {
         member.subscribe([TOPIC]);
         requests(&place, count).await;
         member.close(LIMIT).await.unwrap();
+
         let group = admin
             .describe_share_groups(&["g".to_owned()], Default::default())
             .await

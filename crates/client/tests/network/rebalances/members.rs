@@ -98,14 +98,17 @@ async fn members_come_change_and_go() {
     assert_eq!(agree(&mut [&mut a], "a").await, ("", 0));
     let mut b = member(&place.cluster, "b");
     assert_eq!(agree(&mut [&mut a, &mut b], "a b").await, ("rejoining", 0));
+
     // What a member says changes.
     b.protocol_mut().0 = "c";
     b.rejoin("a new word");
     assert_eq!(agree(&mut [&mut a, &mut b], "a c").await, ("rejoining", 0));
+
     // The leader goes.
     a.leave().await;
     assert_eq!(agree(&mut [&mut b], "c").await, ("rejoining", 0));
     drop(b);
+
     let admin = Admin::new(&place.cluster);
     let began = Instant::now();
     while !admin
@@ -138,6 +141,7 @@ async fn only_present_members_commit_offsets() {
         .await
         .only()
         .unwrap();
+
     let stranger = GroupMetadata {
         member_id: "b".to_owned(),
         ..a.metadata().clone()
@@ -146,6 +150,7 @@ async fn only_present_members_commit_offsets() {
         generation: a.metadata().generation - 1,
         ..a.metadata().clone()
     };
+
     for (member, code) in [
         (stranger, ErrorCode::UNKNOWN_MEMBER_ID),
         (past, ErrorCode::ILLEGAL_GENERATION),
@@ -157,6 +162,7 @@ async fn only_present_members_commit_offsets() {
             .unwrap_err();
         assert_eq!(error.code(), Some(code), "{error}");
     }
+
     let error = admin
         .alter_group_offsets("g", &offsets(2))
         .await
@@ -252,14 +258,17 @@ async fn members_agree_after_a_bad_network() {
             3 => Fate::Silence,
             _ => Fate::Pass,
         });
+
     for _ in 0..20 {
         for member in [&mut a, &mut b] {
             let _ = tokio::time::timeout(TICK * 10, member.next()).await;
         }
         place.proxy.cut();
     }
+
     place.proxy.behave();
     place.proxy.cut();
+
     // One of them may have agreed before.
     a.rejoin("the network is good again");
     b.rejoin("the network is good again");

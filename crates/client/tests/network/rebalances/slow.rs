@@ -24,6 +24,7 @@ async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
         place
             .proxy
             .set_rule(|_| Fate::DelayAnswer(Duration::from_millis(10)));
+
         let mut second = place.member(config(assignor));
         let began = Instant::now();
         while sizes(&[&first, &second]) != [1, 1] {
@@ -34,6 +35,7 @@ async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
             }
             assert_eq!(poll(&mut second).await, [0; 0]);
         }
+
         let mut heard = log.take();
         heard.retain(|line| line.starts_with("revok"));
         assert_eq!(
@@ -55,6 +57,7 @@ async fn polls_return_while_a_commit_is_not_answered() {
     place.fill(2, 0..100).await;
     let mut first = place.member(config(Assignor::Range));
     read(&mut first, 100).await;
+
     let commits = Arc::new(AtomicU64::new(0));
     let counted = commits.clone();
     place.proxy.set_rule(move |exchange| match exchange.key {
@@ -64,6 +67,7 @@ async fn polls_return_while_a_commit_is_not_answered() {
         }
         _ => Fate::Pass,
     });
+
     let mut second = place.member(config(Assignor::Range));
     let began = Instant::now();
     let mut polls = 0;
@@ -73,6 +77,7 @@ async fn polls_return_while_a_commit_is_not_answered() {
         assert_eq!(poll(&mut second).await, [0; 0]);
         polls += u64::from(commits.load(Ordering::Relaxed) > 0);
     }
+
     assert_eq!(
         sizes(&[&first, &second]),
         [2, 0],

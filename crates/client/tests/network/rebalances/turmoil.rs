@@ -50,6 +50,7 @@ async fn live(cluster: &Cluster, config: Config, random: &mut StdRng, seen: &See
             .unwrap();
         seen.lock().unwrap().insert(number);
     };
+
     for _ in 0..random.random_range(0..200) {
         let patience = ms(random, 20);
         match random.random_range(0..8) {
@@ -69,6 +70,7 @@ async fn live(cluster: &Cluster, config: Config, random: &mut StdRng, seen: &See
             }
         }
     }
+
     match random.random_range(0..4) {
         0 => drop(consumer),
         1 => drop(timeout(ms(random, 20), consumer.unsubscribe()).await),

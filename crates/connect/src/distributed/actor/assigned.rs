@@ -124,6 +124,7 @@ impl LocalWork {
         };
         let wanted: BTreeSet<_> = parts.iter().filter(is_configured).cloned().collect_set();
         let mut actions = self.give_up(|part| !wanted.contains(part), configs);
+
         for part in wanted {
             match part {
                 Part::Connector(name) => actions.extend(self.follow_connector(&name, configs)),
@@ -131,6 +132,7 @@ impl LocalWork {
                     let connector = configs
                         .connector(&id.connector)
                         .expect("it was looked for above");
+
                     // With another configuration, the connector first divides its work anew.
                     let divided = connector.divided.as_ref().unwrap_or(&connector.config);
                     let config = (divided.clone(), connector.tasks[id.task].clone());
@@ -138,6 +140,7 @@ impl LocalWork {
                     let generation = configs
                         .generation(&id.connector)
                         .filter(|_| self.is_exactly_once);
+
                     match self.tasks.get_mut(&id) {
                         Some(task) if task.config == config && task.generation == generation => {
                             if std::mem::replace(&mut task.is_paused, is_paused) != is_paused {
@@ -176,6 +179,7 @@ impl LocalWork {
         if before.is_some_and(|before| before.target == target && before.config == *config) {
             return None;
         }
+
         let did_run = before.is_some_and(|before| before.target == Target::Running);
         self.run += 1;
         let state = target.initial_state();
@@ -186,12 +190,14 @@ impl LocalWork {
             state,
         };
         self.connectors.insert(name.to_owned(), connector);
+
         if target == Target::Running {
             return Some(Action::StartConnector {
                 name: name.to_owned(),
                 run: self.run,
             });
         }
+
         self.set_status(Part::Connector(name.to_owned()), state);
         did_run.then(|| Action::StopConnector {
             name: name.to_owned(),
@@ -214,6 +220,7 @@ impl LocalWork {
             .chain(connectors)
             .filter(is_over)
             .collect();
+
         let mut actions = Vec::new();
         for part in parts {
             let is_deleted = configs.connector(part.connector()).is_none();
@@ -232,6 +239,7 @@ impl LocalWork {
                     Action::StopTask(id.clone())
                 }
             });
+
             // The statuses of a deleted connector are deleted, too.
             if !is_deleted {
                 self.set_status(part.clone(), State::Unassigned);
@@ -286,6 +294,7 @@ impl LocalWork {
                 State::Restarting,
             );
         }
+
         let tasks = self.tasks.iter().filter(|(id, task)| {
             restart.includes_tasks && id.connector == restart.connector && is_wanted(task.state)
         });
@@ -310,6 +319,7 @@ impl LocalWork {
         else {
             return false;
         };
+
         let state = if failure.is_some() {
             State::Failed
         } else {

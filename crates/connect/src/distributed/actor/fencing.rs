@@ -25,6 +25,7 @@ impl Actor {
             let text = "Failed to read to end of config topic before performing zombie fencing";
             return Err(Problem::Failed(text.to_owned()));
         }
+
         let configs = &self.member.protocol().configs;
         let known = configs
             .connector(&connector)
@@ -36,6 +37,7 @@ impl Actor {
                 "Connector {connector} is not a source connector"
             )));
         }
+
         let fencing = configs.fencing(&connector);
         let tasks = known.tasks.len();
         Ok(fencing.is_needed.then(|| Round {

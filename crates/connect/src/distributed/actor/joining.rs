@@ -69,11 +69,13 @@ impl client::group::Protocol for Workers {
                 None
             }
         };
+
         let members: BTreeMap<_, _> = members.iter().filter_map(read).collect_map();
         self.present = members
             .values()
             .map(|member| worker_id(&member.url).to_owned())
             .collect_set();
+
         let joined = JoinResult {
             generation: round.generation,
             last_completed: self.last_completed,
@@ -81,6 +83,7 @@ impl client::group::Protocol for Workers {
             leader: round.member_id.clone(),
             members,
         };
+
         let told = self.leader.decide(Instant::now(), joined, &self.configs);
         told.into_iter()
             .map(|(member, assignment)| (member, assignment.encode(protocol)))
@@ -110,6 +113,7 @@ pub(super) async fn open(
         group_view.send_modify(|group_view| group_view.problem = Some(problem));
     };
     let mut pause = RETRY_BACKOFF;
+
     loop {
         let mut attempt = Box::pin(try_open(shared, config));
         let opened = match timeout(EXPECTED_OPEN_TIME, &mut attempt).await {
@@ -121,6 +125,7 @@ pub(super) async fn open(
                 attempt.await
             }
         };
+
         match opened {
             Ok(opened) => {
                 group_view.send_modify(|group_view| group_view.problem = None);
@@ -128,6 +133,7 @@ pub(super) async fn open(
             }
             Err(error) => explain(&error.trace().replace("\nCaused by", "")),
         }
+
         sleep(pause).await;
         pause = (pause * 2).min(MAX_BACKOFF);
     }
@@ -138,6 +144,7 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
     for topic in [&config.configs, &config.offsets, &config.statuses] {
         topics::prepare(&admin, topic).await?;
     }
+
     let cluster = shared.clients.cluster().await?;
     // Earlier versions of Mainstem's broker lack this API, and a producer would wait for them without an explanation.
     if config.exactly_once != SourceSupport::Disabled
@@ -147,6 +154,7 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
             "`exactly.once.source.support` needs transactions, which a broker of this cluster lacks; upgrade it, or set `disabled`",
         ));
     }
+
     let open =
         |topic: &GroupTopic| Replay::open(&cluster, [topic.name.clone()], topics::committed());
     let mut configs = open(&config.configs).await?;
@@ -160,10 +168,12 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
         present: BTreeSet::new(),
         last_completed: None,
     };
+
     // Restarts and log levels that were asked for earlier mean nothing any longer. This does not wait for the open
     // transaction of a lost leader, because only the next leader aborts it.
     let apply: RecordHandler<'_> = &mut |record| drop(read(&mut workers.configs, &record));
     configs.catch_up(apply).await?;
+
     let mut known = Statuses::default();
     let apply: RecordHandler<'_> = &mut |record| drop(note(&mut known, &record));
     statuses.catch_up(apply).await?;

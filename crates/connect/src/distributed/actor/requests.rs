@@ -33,6 +33,7 @@ impl Actor {
         {
             return Err(Refusal::UnknownConnector(connector).into());
         }
+
         let commit = ConfigRecord::Commit {
             connector: connector.clone(),
             tasks: tasks.len(),
@@ -44,6 +45,7 @@ impl Actor {
             },
             config,
         };
+
         let records: Vec<_> = tasks.into_iter().enumerate().map(task).collect();
         // The commit says that all of them are there.
         self.write(&records).await?;
@@ -72,6 +74,7 @@ impl Actor {
         if self.is_leader && !is_for_any_worker {
             self.claim_leadership().await?;
         }
+
         let known = self.member.protocol().configs.connector(&name);
         match &request {
             Request::Create(..) if known.is_some() => return Err(Refusal::Exists(name)),
@@ -79,6 +82,7 @@ impl Actor {
             _ if known.is_none() => return Err(Refusal::UnknownConnector(name)),
             _ => {}
         }
+
         let connector = || name.clone();
         let (needs_leader, records) = match request {
             Request::Create(_, new, target) => {
@@ -173,6 +177,7 @@ impl Actor {
                 return Ok(self.shown(&name));
             }
         };
+
         if needs_leader && !self.is_leader {
             return Err(Refusal::Rebalancing);
         }
@@ -187,6 +192,7 @@ impl Actor {
             let workers = self.member.protocol();
             let now = Instant::now();
             let configs = &workers.configs;
+
             // Only the leader knows who is there.
             let present = self.is_leader.then_some(&workers.present);
             let status = |known: Option<&WorkerStatus>| {
@@ -210,6 +216,7 @@ impl Actor {
                     _ => said,
                 }
             };
+
             let shown = |(name, known): (&str, &ConnectorConfig)| {
                 let (kind, version) = self.shared.kind_and_version(&known.config);
                 let new = NewConnector {
@@ -219,6 +226,7 @@ impl Actor {
                     restarts: Restarts::default(),
                     limit: None,
                 };
+
                 let task = |(task, config): (usize, &Settings)| {
                     let id = TaskId {
                         connector: name.to_owned(),
@@ -226,6 +234,7 @@ impl Actor {
                     };
                     (config.clone(), status(self.known.task(&id)))
                 };
+
                 let tasks = known.tasks.iter().enumerate().map(task).collect();
                 let has_task_configs =
                     !known.is_incomplete && known.divided.as_ref() == Some(&known.config);

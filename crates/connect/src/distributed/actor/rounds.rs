@@ -48,6 +48,7 @@ impl Actor {
                     sleep(RETRY_BACKOFF).await;
                     return self.rejoin("the assignment was not understood");
                 };
+
                 self.protocol = Protocol::named(&protocol).unwrap_or(Protocol::Eager);
                 self.is_leader = member_id == leader;
                 self.shared
@@ -64,6 +65,7 @@ impl Actor {
                 if self.member.protocol().last_completed.is_none() && !assignment.delay.is_zero() {
                     Box::pin(self.retract_statuses()).await;
                 }
+
                 let workers = self.member.protocol_mut();
                 workers.last_completed = Some(generation);
                 let stops = workers
@@ -75,6 +77,7 @@ impl Actor {
                 } else if let Err(refusal) = self.claim_leadership().await {
                     tracing::warn!("{refusal}");
                 }
+
                 if self.is_leader {
                     self.renew_key().await;
                     self.forget_statuses().await;

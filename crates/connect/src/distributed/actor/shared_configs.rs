@@ -87,10 +87,12 @@ impl Actor {
         if self.config.exactly_once == SourceSupport::Disabled || self.leader_producer.is_some() {
             return Ok(());
         }
+
         // The group may have another leader by now, which must not be fenced.
         if !self.member.session().is_alive() {
             return Err(Refusal::Rebalancing);
         }
+
         let id = leader_transactional_id(&self.config.member.group_id);
         let claim = async {
             let producer = self
@@ -101,6 +103,7 @@ impl Actor {
             self.catch_up().await?;
             Ok::<_, Error>(producer)
         };
+
         let claimed = timeout(WRITE, Box::pin(claim)).await;
         let claimed =
             claimed.unwrap_or_else(|_| Err(Error::new(format!("no response within {WRITE:?}"))));
@@ -139,12 +142,14 @@ impl Actor {
                 }
                 return Ok(());
             }
+
             // After a failure, the worker must claim the leadership again.
             let mut producer = self.leader_producer.take().ok_or(client::Error::Closed)?;
             let transaction = producer.begin().await?;
             for record in &records {
                 transaction.send(topics::addressed(topic, record)).await?;
             }
+
             transaction.commit().await?;
             self.leader_producer = Some(producer);
             Ok::<_, client::Error>(())
@@ -177,14 +182,17 @@ impl Actor {
         if !self.is_leader || self.protocol != Protocol::Sessioned || is_valid {
             return;
         }
+
         if let Err(refusal) = self.claim_leadership().await {
             tracing::warn!(error = %refusal, "the workers have no new key for their requests");
             return sleep(RETRY_BACKOFF).await;
         }
+
         let mut key = vec![0; 32];
         if SystemRandom::new().fill(&mut key).is_err() {
             return tracing::error!("the operating system gives no random numbers for a key");
         }
+
         let key = SessionKey {
             key,
             algorithm: HMAC.to_owned(),

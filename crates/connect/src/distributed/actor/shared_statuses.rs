@@ -76,6 +76,7 @@ impl Actor {
                 });
             }
         }
+
         for record in records {
             self.send_status(&record.encode()).await;
         }
@@ -99,6 +100,7 @@ impl Actor {
                     .unwrap_or(0),
                 version: self.version(part.connector()),
             };
+
             let may_write = !is_end
                 || match &part {
                     Part::Connector(name) => self.known.may_replace_connector(name, &status),
@@ -126,6 +128,7 @@ impl Actor {
         if !matches!(timeout(self.config.sync_timeout, newest).await, Ok(Ok(()))) {
             tracing::warn!("cannot read the newest statuses in time");
         }
+
         parts.into_iter().for_each(|part| self.correct_status(part));
         let mut ends = self.worker.ends(connector);
         if self.runs_elsewhere(connector) {
@@ -171,6 +174,7 @@ impl Actor {
                 });
             }
         }
+
         for (name, _) in self.known.connectors() {
             if configs.connector(name).is_none() {
                 records.push(StatusRecord::Connector {
@@ -186,6 +190,7 @@ impl Actor {
                 }));
             }
         }
+
         for record in records {
             self.send_status(&record.encode()).await;
         }

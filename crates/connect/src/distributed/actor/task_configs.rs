@@ -84,6 +84,7 @@ impl Actor {
                     plugin.connector.class.trim_end_matches("Connector")
                 ))
             });
+
         if let Some(class) = class {
             for task in &mut tasks {
                 task.entry(KEY.to_owned()).or_insert_with(|| class.clone());
@@ -100,6 +101,7 @@ impl Actor {
                 && connector.divided.as_ref() == Some(&connector.config)
         };
         self.cancel_submission(&name);
+
         if self
             .member
             .protocol()
@@ -109,6 +111,7 @@ impl Actor {
         {
             return;
         }
+
         let link = self.link.clone();
         let connector = name.clone();
         let submission = spawn(async move {

@@ -253,6 +253,7 @@ impl Assignor {
             self.forget_delay();
             return Vec::new();
         }
+
         let are_all_here = self
             .members
             .iter()
@@ -261,6 +262,7 @@ impl Assignor {
             // Without an absent worker, it was a decision that has not arrived.
             return lost.iter().cloned().collect();
         }
+
         if self.due.is_some_and(|due| due <= now) {
             let returned: Vec<_> = self
                 .candidates
@@ -272,6 +274,7 @@ impl Assignor {
             if returned.is_empty() {
                 return lost.iter().cloned().collect();
             }
+
             for kind in Kind::ALL {
                 let parts = lost.iter().filter(|part| Kind::of(part) == kind);
                 for (part, load) in parts.zip(returned.iter().cycle()) {
@@ -280,11 +283,13 @@ impl Assignor {
             }
             return Vec::new();
         }
+
         for load in loads.iter().filter(|load| load.is_idle()) {
             if !self.candidates.contains(&load.member) {
                 self.candidates.push(load.member.clone());
             }
         }
+
         self.delay = self
             .due
             .map_or(self.max_delay, |due| (due - now).min(self.max_delay));
@@ -313,6 +318,7 @@ impl Assignor {
             }
             return;
         }
+
         if self.has_balanced {
             self.balancing_rounds += 1;
             self.delay = self.pause();
@@ -321,6 +327,7 @@ impl Assignor {
                 return;
             }
         }
+
         self.has_balanced = true;
         for load in loads {
             let Some(parts) = surplus.get(&load.member) else {
@@ -348,12 +355,14 @@ fn surplus(configured: &BTreeSet<Part>, loads: &[Load]) -> Revocations {
     if configured.is_empty() || loads.iter().all(Load::is_idle) {
         return surplus;
     }
+
     for kind in Kind::ALL {
         let total = configured
             .iter()
             .filter(|part| Kind::of(part) == kind)
             .count();
         let least = total / loads.len();
+
         // So many members have one more than the others.
         let mut extras = total % loads.len();
         let having = |count| {
@@ -365,6 +374,7 @@ fn surplus(configured: &BTreeSet<Part>, loads: &[Load]) -> Revocations {
         if having(least + 1) == extras && having(least) + extras == loads.len() {
             continue;
         }
+
         for load in loads.iter().filter(|load| load.parts(kind).len() > least) {
             let has_extra = extras > 0;
             extras -= usize::from(has_extra);

@@ -71,6 +71,7 @@ impl Leader {
             members,
         } = joined;
         self.owners.clear();
+
         let newest = members
             .values()
             .map(|member| member.config_offset)
@@ -88,12 +89,14 @@ impl Leader {
             revoked: Vec::new(),
             delay: Duration::ZERO,
         };
+
         if blank.is_mismatch {
             return members
                 .into_keys()
                 .map(|member| (member, blank.clone()))
                 .collect_map();
         }
+
         let configured = configured(configs);
         let url = |member: &str| members[member].url.clone();
         if protocol == Protocol::Eager {
@@ -102,6 +105,7 @@ impl Leader {
                 self.owners
                     .extend(parts.iter().map(|part| (part.clone(), url(member))));
             }
+
             return given
                 .into_iter()
                 .map(|(member, assigned)| {
@@ -115,6 +119,7 @@ impl Leader {
                 })
                 .collect_map();
         }
+
         let runs = |member: &Metadata| {
             member
                 .runs
@@ -122,6 +127,7 @@ impl Leader {
                 .map(|runs| runs.assigned.clone())
                 .unwrap_or_default()
         };
+
         let runs = members
             .iter()
             .map(|(member, metadata)| (member.clone(), runs(metadata)))
@@ -134,6 +140,7 @@ impl Leader {
         };
         let decision = self.assignor.assign(now, &round);
         let mut told = BTreeMap::new();
+
         for (member, share) in decision.members {
             self.owners
                 .extend(share.runs.into_iter().map(|part| (part, url(&member))));

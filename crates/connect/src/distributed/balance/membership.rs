@@ -97,12 +97,14 @@ impl Membership {
             .collect_set();
         let rest = before.into_iter().filter(|part| !known.contains(part));
         let mut stops = assignment.revoked.clone();
+
         if protocol > Protocol::Eager {
             assignment.assigned.extend(rest);
         } else {
             // An older worker has joined. The others still have what they had under a newer protocol.
             stops.extend(rest);
         }
+
         self.due = if assignment.delay.is_zero() {
             None
         } else {
@@ -120,12 +122,14 @@ impl Membership {
         if !self.is_settled && config_offset < last.config_offset {
             return Step::CatchUp(last.config_offset);
         }
+
         // Somebody who has read further than the leader may know of work that is not given out, or of a task that is gone.
         let is_ahead = !self.is_settled && config_offset > last.config_offset;
         let is_due = self.due.take_if(|due| *due <= now).is_some();
         if last.is_mismatch || is_ahead || is_due {
             return Step::Rejoin;
         }
+
         self.is_settled = true;
         Step::Run {
             rejoins: !std::mem::take(&mut last.revoked).is_empty(),

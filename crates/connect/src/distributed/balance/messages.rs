@@ -113,6 +113,7 @@ impl Metadata {
         let url = text(&mut bytes)?;
         let config_offset = bytes.try_get_i64().map_err(|_| MalformedMessage)?;
         let mut runs = None;
+
         // Kafka Connect reads all versions alike, and takes what is not there as missing.
         if version > 0 && bytes.has_remaining() {
             let length = bytes.try_get_i32().map_err(|_| MalformedMessage)?;
@@ -120,6 +121,7 @@ impl Metadata {
                 runs = Some(Assignment::decode(take(&mut bytes, length)?)?);
             }
         }
+
         Ok(Self {
             url,
             config_offset,
@@ -159,6 +161,7 @@ impl Assignment {
             revoked = parts(&mut bytes)?;
             delay = bytes.try_get_i32().map_err(|_| MalformedMessage)?;
         }
+
         let delay = Duration::from_millis(u64::try_from(delay).unwrap_or(0));
         Ok(Self {
             is_mismatch,
@@ -248,6 +251,7 @@ fn put_parts(bytes: &mut Vec<u8>, parts: &[Part]) {
         });
         connectors[position].1.push(number);
     }
+
     bytes.put_i32(length(connectors.len()));
     for (connector, numbers) in connectors {
         put_text(bytes, connector);

@@ -74,6 +74,7 @@ fn messages_have_the_bytes_of_kafka_connect() {
             delay: Duration::from_secs(if is_eager { 0 } else { 300 }),
         }
     };
+
     for line in lines(MESSAGES) {
         let protocol = match line["version"].as_i64() {
             Some(0) => Protocol::Eager,
@@ -112,6 +113,7 @@ fn messages_have_the_bytes_of_kafka_connect() {
             },
         };
         assert_eq!(metadata.encode(protocol), theirs, "{line}");
+
         for length in 0..theirs.len() {
             // Kafka Connect takes fields that it added later as missing.
             let is_without_runs = length == metadata.encode(Protocol::Eager).len();
@@ -123,6 +125,7 @@ fn messages_have_the_bytes_of_kafka_connect() {
         }
         assert_eq!(Metadata::decode(theirs), Ok(metadata), "{line}");
     }
+
     assert_eq!(
         Assignment::decode(Bytes::from_static(b"\xff\xff")),
         Err(MalformedMessage)
@@ -169,6 +172,7 @@ fn rounds_end_as_in_kafka_connect() {
         if generation == 1 {
             assignor = Assignor::new(Duration::from_millis(number(&line, "max_delay") as u64));
         }
+
         let members = line["runs"].as_object().unwrap().iter();
         let round = Round {
             generation,
@@ -179,12 +183,14 @@ fn rounds_end_as_in_kafka_connect() {
                 .map(|(member, runs)| (member.clone(), parts(runs)))
                 .collect(),
         };
+
         let now = start + Duration::from_millis(number(&line, "now") as u64);
         let mut ours = assignor.assign(now, &round);
         for share in ours.members.values_mut() {
             share.runs.sort();
             share.starts.sort();
         }
+
         let share = |(member, given): (&String, &Value)| {
             let [starts, stops, runs] = [0, 1, 2].map(|index| sorted(parts(&given[index])));
             (
@@ -196,6 +202,7 @@ fn rounds_end_as_in_kafka_connect() {
                 },
             )
         };
+
         let theirs = Decision {
             members: line["given"]
                 .as_object()

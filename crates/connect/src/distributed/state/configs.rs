@@ -167,6 +167,7 @@ impl ConfigRecord {
                 target,
             });
         }
+
         if let Some(name) = key.strip_prefix(CONNECTOR) {
             if name.len() > i16::MAX as usize {
                 return Err("its name is too long for messages to the group".to_owned());
@@ -177,6 +178,7 @@ impl ConfigRecord {
                 config,
             });
         }
+
         let value = value.ok_or("it has no value")?;
         if let Some(id) = key.strip_prefix(TASK) {
             return Ok(Self::Task {
@@ -184,6 +186,7 @@ impl ConfigRecord {
                 config: properties(value)?,
             });
         }
+
         if let Some(connector) = key.strip_prefix(COMMIT) {
             let tasks = number::<u32>(value, "tasks")? as usize;
             return Ok(Self::Commit {
@@ -191,6 +194,7 @@ impl ConfigRecord {
                 tasks,
             });
         }
+
         if let Some(connector) = key.strip_prefix(RESTART) {
             if !value.is_object() {
                 return Err("its value is no object".to_owned());
@@ -204,6 +208,7 @@ impl ConfigRecord {
                 only_failed,
             }));
         }
+
         if let Some(connector) = key.strip_prefix(FENCING) {
             let tasks = number::<u32>(value, "task-count")? as usize;
             return Ok(Self::Fenced {
@@ -211,6 +216,7 @@ impl ConfigRecord {
                 tasks,
             });
         }
+
         if key == SESSION_KEY {
             let key = BASE64
                 .decode(text(value, "key")?)
@@ -223,6 +229,7 @@ impl ConfigRecord {
                 created,
             }));
         }
+
         if let Some(logger) = key.strip_prefix(LOGGER) {
             return Ok(Self::LogLevel {
                 logger: logger.to_owned(),
@@ -454,8 +461,10 @@ impl Configs {
     fn commit(&mut self, name: String, tasks: usize) -> Option<Change> {
         // Whatever is left over belongs to an earlier division of the work.
         let mut uncommitted = self.uncommitted.remove(&name).unwrap_or_default();
+
         // Compaction can remove all traces of a deleted connector but these.
         let connector = self.connectors.get_mut(&name)?;
+
         // There may be more settings than tasks, from a time when the connector had more.
         connector.is_incomplete = !(0..tasks).all(|task| uncommitted.contains_key(&task));
         connector.tasks.clear();
@@ -465,6 +474,7 @@ impl Configs {
                 .extend((0..tasks).filter_map(|task| uncommitted.remove(&task)));
             connector.divided = Some(connector.config.clone());
         }
+
         self.fencing.entry(name.clone()).or_default().is_needed = true;
         self.generations.insert(name.clone(), self.offset);
         Some(Change::Tasks(name))

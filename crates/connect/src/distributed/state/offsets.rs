@@ -84,6 +84,7 @@ impl Offsets {
         let key: Option<Box<[u8]>> = (key != key_of(&connector, &partition)).then(|| key.into());
         let partition = text(&partition);
         let positions = self.connectors.entry(connector).or_default();
+
         match json(value).map_err(broken)? {
             Some(offset @ Value::Object(_)) => {
                 positions.insert(

@@ -164,12 +164,14 @@ impl StatusRecord {
                 status,
             });
         }
+
         if let Some(id) = key.strip_prefix(TASK) {
             return Ok(Self::Task {
                 id: task_id(id)?,
                 status: value.map(WorkerStatus::decode).transpose()?,
             });
         }
+
         let names = key
             .strip_prefix(TOPIC)
             .and_then(|names| names.split_once(OF_CONNECTOR));
@@ -187,6 +189,7 @@ impl StatusRecord {
                 discovered,
             })
         };
+
         let first_use = value.map(first_use).transpose()?;
         Ok(Self::Topic {
             connector: connector.to_owned(),
@@ -332,6 +335,7 @@ impl Statuses {
                 } else if self.running.get(&id) == Some(&status.worker_id) {
                     self.running.remove(&id);
                 }
+
                 let runs_elsewhere = |known: &WorkerStatus| {
                     known.state == State::Running && known.generation >= status.generation
                 };

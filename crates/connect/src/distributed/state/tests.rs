@@ -98,6 +98,7 @@ fn records() -> Vec<TopicRecord> {
             level: "DEBUG".to_owned(),
         },
     ];
+
     let failed = WorkerStatus {
         trace: Some("it broke\n\tat here".to_owned()),
         version: Some("4.3.1".to_owned()),
@@ -129,6 +130,7 @@ fn records() -> Vec<TopicRecord> {
         topic(Some(first_use)),
         topic(None),
     ];
+
     let partitions = [
         json!({ "filename": "/data/in.txt" }),
         json!({ "cluster": "A", "partition": 3, "topic": "orders" }),
@@ -137,6 +139,7 @@ fn records() -> Vec<TopicRecord> {
             .map(|number| (format!("field{number}"), Value::from(number)))
             .collect(),
     ];
+
     let offset: Document = [("position".to_owned(), 13.into())].into();
     let positions = partitions.map(|partition| {
         let partition: Document = serde_json::from_value(partition).unwrap();
@@ -182,6 +185,7 @@ fn describe(configs: &Configs) -> Value {
         });
         (name.to_owned(), described)
     };
+
     let connectors: serde_json::Map<_, _> = configs.connectors().map(connector).collect();
     json!({ "offset": configs.offset(), "has_key": configs.session_key().is_some(), "connectors": connectors })
 }
@@ -217,6 +221,7 @@ fn the_topic_of_statuses_means_what_it_means_to_kafka_connect() {
             // Some are broken, and Kafka Connect ignores the same ones.
             let _ = statuses.read(key.as_bytes(), value.as_ref().map(String::as_bytes));
         }
+
         let short =
             |status: &WorkerStatus| json!([status.state, status.worker_id, status.generation]);
         let mut state = serde_json::Map::new();
@@ -235,6 +240,7 @@ fn the_topic_of_statuses_means_what_it_means_to_kafka_connect() {
             });
             state.insert(name.to_owned(), described);
         }
+
         assert_eq!(
             Value::Object(state),
             case["state"],
@@ -277,6 +283,7 @@ fn workers_learn_what_has_changed() {
         connector: name(),
         tasks,
     };
+
     // A connector that begins in another state has its state first.
     assert_eq!(read(&mut configs, &[target(Target::Stopped)]), None);
     assert_eq!(
@@ -296,12 +303,14 @@ fn workers_learn_what_has_changed() {
         Some(Change::Tasks(name()))
     );
     assert_eq!(configs.connector("a").unwrap().tasks.len(), 2);
+
     // Compaction has removed the settings of task 0.
     assert_eq!(
         read(&mut configs, &[task(1), commit(2)]),
         Some(Change::Tasks(name()))
     );
     assert!(configs.connector("a").unwrap().is_incomplete);
+
     let restart = Restart {
         connector: name(),
         includes_tasks: true,
@@ -311,6 +320,7 @@ fn workers_learn_what_has_changed() {
         read(&mut configs, &[ConfigRecord::Restart(restart.clone())]),
         Some(Change::Restart(restart))
     );
+
     let deleted = ConfigRecord::Connector {
         name: name(),
         config: None,
@@ -334,6 +344,7 @@ fn a_broken_record_is_named_and_harms_no_other() {
         error,
         "ignored the record `connector-a`: its setting `password` is no text"
     );
+
     for (key, value) in [
         ("connector-a", "{"),
         ("connector-a", "[]"),
@@ -354,6 +365,7 @@ fn a_broken_record_is_named_and_harms_no_other() {
             .unwrap_err();
         assert_eq!(error.key, key);
     }
+
     let good = ConfigRecord::Connector {
         name: "a".to_owned(),
         config: Some(settings(&[])),
@@ -362,6 +374,7 @@ fn a_broken_record_is_named_and_harms_no_other() {
         read(&mut configs, &[good]),
         Some(Change::Connector("a".to_owned()))
     );
+
     let mut statuses = Statuses::default();
     assert!(
         statuses
@@ -369,6 +382,7 @@ fn a_broken_record_is_named_and_harms_no_other() {
             .is_err()
     );
     assert!(statuses.read(b"status-topic-a", None).is_err());
+
     let mut offsets = Offsets::default();
     assert!(offsets.read(b"{}", None).is_err());
     assert!(offsets.read(br#"["a",{}]"#, Some(b"[]")).is_err());
@@ -387,12 +401,14 @@ fn only_the_worker_of_a_task_reports_its_end() {
         .encode();
         statuses.read(&key, value.as_deref()).unwrap();
     };
+
     let end = |worker, generation| status(State::Unassigned, worker, generation);
     assert!(statuses.may_replace_task(&task, &end("w1", 1)));
     read(&mut statuses, State::Running, "w2", 2);
     assert!(!statuses.may_replace_task(&task, &end("w1", 1)));
     assert!(statuses.may_replace_task(&task, &end("w2", 1)));
     assert!(statuses.may_replace_task(&task, &end("w1", 2)));
+
     // The worker before it was late.
     read(&mut statuses, State::Unassigned, "w1", 1);
     assert_eq!(statuses.task(&task).unwrap().state, State::Running);
@@ -417,6 +433,7 @@ fn a_task_runs_until_its_own_worker_says_that_it_has_ended() {
             .collect::<Vec<_>>()
     };
     assert_eq!(read(Some((State::Running, "w1"))), ["w1"]);
+
     // The leader has deleted the status of a task that is no longer configured, but it still runs.
     assert_eq!(read(None), ["w1"]);
     assert_eq!(read(Some((State::Unassigned, "w2"))), ["w1"]);
@@ -435,10 +452,12 @@ fn positions_are_written_under_the_key_that_they_have() {
     let position = |at: i32| Document::from([("at".to_owned(), at.into())]);
     let usual = offsets.write("c", &partition, None).key;
     assert_eq!(usual, br#"["c",{"a":1,"b":2}]"#);
+
     let other = br#"["c",{"b":2,"a":1}]"#;
     offsets.read(other, Some(br#"{"at":5}"#)).unwrap();
     assert_eq!(offsets.of("c"), [(partition.clone(), position(5))].into());
     assert_eq!(offsets.of("d").len(), 0);
+
     let next = offsets.write("c", &partition, Some(&position(6)));
     assert_eq!(
         next,
@@ -447,6 +466,7 @@ fn positions_are_written_under_the_key_that_they_have() {
             value: Some(br#"{"at":6}"#.to_vec())
         }
     );
+
     // The end of a key that is not in use means nothing.
     offsets.read(&usual, None).unwrap();
     assert_eq!(offsets.of("c").len(), 1);

@@ -61,6 +61,7 @@ impl Boundaries {
                 self.partitions.len() - 1
             });
         }
+
         let partition = &mut self.partitions[self.last];
         self.uncovered =
             self.uncovered + usize::from(offset.is_none()) - usize::from(!partition.is_covered);

@@ -119,6 +119,7 @@ impl Json {
         let buffer = Arc::new(bytes.clone());
         let mut reader = Reader::new(&buffer);
         reader.is_exact = is_exact;
+
         let decoded = match (self.has_schemas, &self.fixed) {
             _ if reader.is_at_end() => {
                 return if self.has_schemas {
@@ -149,6 +150,7 @@ impl Json {
         let mut payload = None;
         let mut value = None;
         let mut first = true;
+
         while let Some(name) = reader.key(&mut first)? {
             match &*name {
                 "schema" => schema = Some(self.schemas.read_next(reader, self.encoder.defaults)?),
@@ -161,6 +163,7 @@ impl Json {
                 _ => return Err(no_envelope()),
             }
         }
+
         let schema = schema.ok_or_else(no_envelope)?;
         let value = match (value, payload) {
             (Some(value), _) => value,
@@ -196,6 +199,7 @@ impl Converter for Json {
             }
             json.extend_from_slice(b",\"payload\":");
         }
+
         self.encoder.write(
             &mut Writer::new(&mut json, &Dialect::CONNECT),
             data.schema.as_deref(),
@@ -204,6 +208,7 @@ impl Converter for Json {
         if self.has_schemas {
             json.push(b'}');
         }
+
         self.expected_size
             .store((json.len() + SIZE_MARGIN).min(MAX_EXPECTED_SIZE), Relaxed);
         Ok(Some(json.into()))
@@ -360,6 +365,7 @@ fn decode_as(
                     }
                 }
             }
+
             let mut values = Vec::with_capacity(row.len());
             for (field, value) in fields.iter().zip(row) {
                 values.push(value.map_or_else(|| absent(&field.schema, defaults), Ok)?);
@@ -437,6 +443,7 @@ fn decode_pair(
             )));
         }
     }
+
     let mut pair = [Value::Null, Value::Null];
     let mut count = 0;
     let mut first = true;
@@ -450,6 +457,7 @@ fn decode_pair(
         }
         count += 1;
     }
+
     if count != 2 {
         return Err(Error::new(format!(
             "Found invalid map entry, expected length 2 but found :{count}"

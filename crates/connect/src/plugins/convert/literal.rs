@@ -36,6 +36,7 @@ fn write(out: &mut String, data: View<'_>, embedded: bool) {
             out.push_str(text);
         }
     };
+
     match data.value {
         Value::String(text) => quoted(out, text),
         Value::Bytes(bytes) => quoted(out, &BASE64.encode(bytes)),
@@ -234,11 +235,13 @@ impl<'a> Parser<'a> {
         if self.skip_word("null", embedded) {
             return Ok(None);
         }
+
         for (word, value) in [("true", true), ("false", false)] {
             if self.skip_word(word, embedded) {
                 return Ok(Some(Data::new(Schema::boolean(), value)));
             }
         }
+
         let start = self.mark();
         if self.depth < MAX_DEPTH {
             self.depth += 1;
@@ -256,10 +259,12 @@ impl<'a> Parser<'a> {
                 None => {}
             }
         }
+
         let token = self.take();
         if trim(token).is_empty() {
             return Ok(Some(Data::new(Schema::string(), token)));
         }
+
         let token = trim(token);
         let digit = token.starts_with(|first: char| first.is_ascii_digit());
         let found = if digit { self.temporal(token) } else { None };
@@ -270,6 +275,7 @@ impl<'a> Parser<'a> {
                 None
             }
         });
+
         // Java stops here whatever follows, and makes 10 of `10:30`.
         match found.filter(|_| embedded || !self.has_next()) {
             Some(found) => Ok(Some(found)),
@@ -319,12 +325,14 @@ impl<'a> Parser<'a> {
                 let items = items.collect::<Parsed<Box<[_]>>>()?;
                 return Ok(Data::new(Schema::array(schema), Value::Array(items)));
             }
+
             if self.skip(",") {
                 return Err(NotALiteral);
             }
             let item = self.value(true)?;
             common.merge(item.as_ref());
             items.push(item.unwrap_or_default().value);
+
             let after = self.mark();
             if self.skip("]") {
                 self.rewind(after);
@@ -351,6 +359,7 @@ impl<'a> Parser<'a> {
                 let entries = entries.collect::<Parsed<Box<[_]>>>()?;
                 return Ok(Data::new(Schema::map(keys, values), Value::Map(entries)));
             }
+
             if self.skip(",") {
                 return Err(NotALiteral);
             }
@@ -361,10 +370,12 @@ impl<'a> Parser<'a> {
             if !self.skip(":") {
                 return Err(NotALiteral);
             }
+
             let value = self.value(true)?;
             self.skip(",");
             keys.merge(Some(&key));
             values.merge(value.as_ref());
+
             let value = value.unwrap_or_default().value;
             match entries.iter_mut().find(|(known, _)| *known == key.value) {
                 Some((_, old)) => *old = value,
@@ -390,6 +401,7 @@ impl CommonSchema {
         else {
             return;
         };
+
         let wider = match &self.schema {
             None => Some(new),
             Some(old)
@@ -451,6 +463,7 @@ fn number(token: &str) -> Option<Data> {
     let whole = number
         .with_scale(0)
         .and_then(|whole| i64::try_from(whole.unscaled_i128()?).ok());
+
     if let Some(whole) = whole {
         return Some(match whole {
             _ if i64::from(whole as i8) == whole => Data::new(Schema::int8(), whole as i8),
@@ -459,6 +472,7 @@ fn number(token: &str) -> Option<Data> {
             _ => Data::new(Schema::int64(), whole),
         });
     }
+
     let text = number.to_string();
     if number.scale() != 0 {
         if let Some(value) = text.parse::<f32>().ok().filter(|value| value.is_finite()) {
@@ -485,6 +499,7 @@ pub(crate) fn convert(schema: &Schema, value: Value) -> Result<Value> {
             Err(Error::new(needed))
         };
     }
+
     let read = |value: Value| match &value {
         Value::String(text) => parse(text).value,
         _ => value,

@@ -283,6 +283,7 @@ impl RegistryConverter {
         } else {
             SchemaSource::Lookup
         };
+
         let mut options = Options {
             names,
             writing,
@@ -291,6 +292,7 @@ impl RegistryConverter {
         let mut mapping = Mapping::default();
         mapping.confluent_text = true;
         mapping.reads_with_latest = config.boolean("use.latest.version");
+
         match format {
             Format::Avro => {
                 options.avro = avro::Style {
@@ -326,6 +328,7 @@ impl RegistryConverter {
                 mapping.index_for_unions = config.boolean("generate.index.for.unions");
             }
         }
+
         mapping.scrub_invalid_names =
             format != Format::Json && config.boolean("scrub.invalid.names");
         mapping.ignore_default_for_nullables = config.boolean("ignore.default.for.nullables");
@@ -337,6 +340,7 @@ impl RegistryConverter {
             }
             _ => NullDefaults::Never,
         };
+
         let settings = config
             .settings()
             .iter()
@@ -383,17 +387,20 @@ impl Converter for RegistryConverter {
                 ))),
             };
         };
+
         let keeps_null = (self.mapping.ignore_default_for_nullables || self.format != Format::Json)
             && schema.is_optional();
         if data.value.is_null() && (keeps_null || schema.default().is_none()) {
             return Ok(None);
         }
+
         if let Some(warning) = &self.latest_warning {
             let condition = "with `auto.register.schemas=false`, and without `use.schema.id`";
             warning.call_once(|| {
                 tracing::warn!("`use.latest.version` applies to writing only {condition}")
             });
         }
+
         let bytes = self
             .codec
             .encode(topic, schema, &data.value)
@@ -454,6 +461,7 @@ mod tests {
                     }
                     line.clear();
                 }
+
                 let mut body = vec![0; length];
                 reader.read_exact(&mut body).unwrap();
                 let response = if length > 0 {
@@ -464,6 +472,7 @@ mod tests {
                 if length > 0 {
                     known = String::from_utf8(body).unwrap();
                 }
+
                 write!(
                     stream,
                     "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{response}",
@@ -498,6 +507,7 @@ mod tests {
         let schema = fields.build().unwrap().with_name("Person");
         let ada = Value::Struct(["Ada".into(), 36.into(), Value::Date(-56_270)].into());
         let data = Data::new(schema, ada.clone());
+
         for class in ["AvroConverter", "JsonSchemaConverter", "ProtobufConverter"] {
             let converter = converter(class, &registry(), &[]).unwrap();
             let bytes = converter.encode("people", &data).unwrap().unwrap();
@@ -559,6 +569,7 @@ mod tests {
                 .get("unit_price")
                 .is_some()
         );
+
         for (flags, is_optional) in [(&[][..], false), (&["use.optional.for.nonrequired"], true)] {
             let schema = round_trip("JsonSchemaConverter", flags)
                 .unwrap()

@@ -166,6 +166,7 @@ fn the_settings_of_confluents_converters_are_known() {
         "enhanced.protobuf.schema.support flatten.unions generate.index.for.unions generate.struct.for.nulls
         int.for.enums optional.for.nullables optional.for.proto2 scrub.invalid.names skip.known.types
         wrapper.for.nullables wrapper.for.raw.primitives";
+
     for (class, own) in [("Avro", avro), ("JsonSchema", json), ("Protobuf", protobuf)] {
         let policy = definition(class).policy();
         for key in common.split_whitespace().chain(own.split_whitespace()) {

@@ -22,6 +22,7 @@ pub(super) fn definition() -> ConfigDef {
             policy = policy.refuse_unless(format!("{prefix}{key}"), &["UTF-8", "UTF8"], reason);
         }
     }
+
     super::definition().with_policy(policy).define(
         keys::text(
             "converter.encoding",
@@ -137,6 +138,7 @@ fn read(bytes: &[u8], encoding: Encoding) -> String {
             .collect();
         String::from_utf16_lossy(&units)
     };
+
     match encoding {
         Encoding::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
         Encoding::Bytes(last) => {

@@ -42,6 +42,7 @@ fn references_are_replaced_by_what_they_name() {
     )
     .unwrap();
     fs::write(folder.path().join("token"), "abc").unwrap();
+
     let providers = providers(folder.path(), &[]).unwrap();
     let check = |value: String, expected: std::result::Result<&str, &str>| {
         let found = providers.resolve(&[("key".to_owned(), value)].into());
@@ -71,6 +72,7 @@ fn references_are_replaced_by_what_they_name() {
         format!("${{file:{path}/db.properties:pin}}"),
         Err("has no key pin"),
     );
+
     let other = tempfile::NamedTempFile::new().unwrap();
     check(
         format!("${{file:{}:a}}", other.path().display()),

@@ -46,6 +46,7 @@ fn casts(items: &[String]) -> Result<Casts, String> {
     {
         return Ok(Casts::Whole(kind(whole)?));
     }
+
     let fields = items.iter().map(|item| match item.split_once(':') {
         Some((field, name)) if !name.contains(':') => Ok((field.trim().into(), kind(name)?)),
         Some(_) => Err(format!("Invalid rename mapping: {item}")),
@@ -123,6 +124,7 @@ impl Transformation for Cast {
         if data.value.is_null() {
             return Ok(Some(record));
         }
+
         match &self.casts {
             Casts::Whole(kind) => {
                 data.value = cast(&data.value, kind)?;
@@ -155,12 +157,14 @@ fn cast_fields(
         data.value = Value::Map(entries.into());
         return Ok(());
     };
+
     let mut values = take_struct(data, schema.fields(), defaults, PURPOSE)?;
     for (name, kind) in casts {
         if let Some(field) = schema.field(name) {
             values[field.index] = cast(&values[field.index], kind)?;
         }
     }
+
     data.schema =
         Some(Arc::clone(schemas.get(&schema, || {
             Ok(struct_schema(&schema, casts)?.into())

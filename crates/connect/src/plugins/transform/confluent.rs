@@ -18,6 +18,7 @@ pub(super) fn all() -> [Plugin<dyn Transformation>; 3] {
             move |config| boxed(filter::Filter::new(config, part)?),
         )
     };
+
     let router = Plugin::new(
         format!("{PACKAGE}.MessageTimestampRouter"),
         with_common_policy(router::definition()),

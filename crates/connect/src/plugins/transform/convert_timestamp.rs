@@ -98,6 +98,7 @@ impl Convert {
             "Time" => Target::Time,
             _ => Target::Timestamp,
         };
+
         let precision = match config.string("unix.precision") {
             "seconds" => Precision::Seconds,
             "microseconds" => Precision::Micros,
@@ -153,6 +154,7 @@ impl Transformation for Convert {
             self.without_schema(data)?;
             return Ok(Some(record));
         };
+
         let target = self.conversion.target;
         if self.field.is_empty() {
             known_type(&schema)?;
@@ -160,6 +162,7 @@ impl Transformation for Convert {
             data.schema = Some(target.schema(schema.is_optional()));
             return Ok(Some(record));
         }
+
         if !data.value.is_null() {
             let mut values = take_struct(data, schema.fields(), self.defaults, PURPOSE)?;
             if let Some(field) = schema.field(&self.field) {
@@ -168,6 +171,7 @@ impl Transformation for Convert {
             }
             data.value = Value::Struct(values.into());
         }
+
         let updated = self.schemas.get(&schema, || {
             let fields = schema.fields().into_iter().flatten();
             let all = fields.fold(Schema::structure(), |all, field| {

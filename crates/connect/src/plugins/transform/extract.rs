@@ -57,6 +57,7 @@ impl Transformation for Extract {
         if data.schema.is_none() {
             check_parents(&self.path, data.view())?;
         }
+
         let found = self.path.in_value(data.view());
         let found = if self.defaults {
             found.map(|found| found.or_default())
@@ -91,6 +92,7 @@ fn check(data: &Data) -> Result<()> {
             "Only Struct objects supported",
         ),
     };
+
     let found = data.value.java_class();
     if good {
         Ok(())

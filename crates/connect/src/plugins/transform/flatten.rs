@@ -47,12 +47,14 @@ impl Transformation for Flatten {
         if data.value.is_null() {
             return Ok(Some(record));
         }
+
         let Some(schema) = data.schema.clone() else {
             let mut flat = Vec::new();
             flatten_map(take_map(data, PURPOSE)?, "", &self.delimiter, &mut flat)?;
             data.value = Value::Map(flat.into());
             return Ok(Some(record));
         };
+
         let values = take_struct(data, schema.fields(), false, PURPOSE)?;
         let fields = schema.fields().expect("a struct was taken");
         let updated = self.schemas.get(&schema, || {
@@ -66,6 +68,7 @@ impl Transformation for Flatten {
             let builder = flat.add(fields, Schema::structure())?;
             Ok(builder.build_like(&schema)?.into())
         })?;
+
         let mut flat = Vec::with_capacity(updated.fields().map_or(0, |fields| fields.len()));
         flatten_struct(fields, Some(values), &mut flat);
         data.schema = Some(Arc::clone(updated));
@@ -98,6 +101,7 @@ fn flatten_map(
                 )));
             }
         };
+
         match value {
             Value::Map(inner) => flatten_map(inner.into_vec(), &name, delimiter, flat)?,
             Value::Struct(_) => {

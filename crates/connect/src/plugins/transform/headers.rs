@@ -110,6 +110,7 @@ impl HeaderFrom {
                 "'fields' config must have the same number of elements as 'headers' config.",
             ));
         }
+
         Ok(Self {
             part,
             names: fields
@@ -159,6 +160,7 @@ impl Transformation for HeaderFrom {
             None => self.read_map(data, &mut headers)?,
             Some(schema) => self.read_struct(data, &schema, &mut headers)?,
         }
+
         record.headers = headers;
         Ok(Some(record))
     }
@@ -177,6 +179,7 @@ impl HeaderFrom {
                 value: Data::schemaless(value.unwrap_or_default()),
             });
         }
+
         if self.moves {
             entries.retain(|(name, _)| !self.names.iter().any(|(field, _)| is(name, field)));
         }
@@ -196,6 +199,7 @@ impl HeaderFrom {
             self.moves && self.defaults,
             self.purpose(),
         )?;
+
         for (name, header) in &self.names {
             let field = schema
                 .field(name)
@@ -212,6 +216,7 @@ impl HeaderFrom {
                 },
             });
         }
+
         if self.moves {
             let stays = |name: &Text| !self.names.iter().any(|(field, _)| field == name);
             let fields = || schema.fields().into_iter().flatten();
@@ -223,6 +228,7 @@ impl HeaderFrom {
             let mut kept = fields().map(|field| stays(&field.name));
             values.retain(|_| kept.next().unwrap_or(true));
         }
+
         data.value = Value::Struct(values.into());
         Ok(())
     }

@@ -74,6 +74,7 @@ impl Appender {
             data.value = Value::Map(entries.into());
             return Ok(());
         };
+
         let mut values = take_struct(data, schema.fields(), self.replaces_null, PURPOSE)?;
         let extended = self.schemas.get(&schema, || {
             let mut all = Schema::structure().fields(schema.fields().into_iter().flatten());

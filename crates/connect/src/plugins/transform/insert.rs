@@ -112,12 +112,14 @@ impl Insert {
         if fields.is_empty() {
             return Err(Error::new("No field insertion configured"));
         }
+
         let static_value = config.optional_string("static.value");
         if let (Some(field), None) = (config.optional_string("static.field"), static_value) {
             return Err(Error::new(format!(
                 "Invalid value null for configuration static.value: No value specified for static field: {field}"
             )));
         }
+
         let static_value = static_value.into();
         let defaults = config.boolean(REPLACE_NULL);
         Ok(Self {
@@ -170,6 +172,7 @@ impl Transformation for Insert {
         if data.value.is_null() {
             return Ok(Some(record));
         }
+
         let Some(schema) = data.schema.clone() else {
             let mut entries = take_map(data, PURPOSE)?;
             for field in &self.fields {
@@ -183,11 +186,13 @@ impl Transformation for Insert {
             data.value = Value::Map(entries.into());
             return Ok(Some(record));
         };
+
         let mut values = take_struct(data, schema.fields(), self.defaults, PURPOSE)?;
         values.reserve_exact(self.fields.len());
         for field in &self.fields {
             values.push(self.value(field.source, &facts)?);
         }
+
         let updated = self.schemas.get(&schema, || {
             let old = Schema::structure().fields(schema.fields().into_iter().flatten());
             let all = self.fields.iter().fold(old, |all, field| {

@@ -74,6 +74,7 @@ impl Transformation for Mask {
         if data.value.is_null() {
             return Ok(Some(record));
         }
+
         let Some(schema) = data.schema.clone() else {
             let mut entries = take_map(data, PURPOSE)?;
             for field in &self.fields {
@@ -85,10 +86,12 @@ impl Transformation for Mask {
             data.value = Value::Map(entries.into());
             return Ok(Some(record));
         };
+
         let mut values = take_struct(data, schema.fields(), self.defaults, PURPOSE)?;
         for field in self.fields.iter().filter_map(|name| schema.field(name)) {
             values[field.index] = self.masked(&values[field.index])?;
         }
+
         data.value = Value::Struct(values.into());
         Ok(Some(record))
     }

@@ -60,10 +60,12 @@ impl Transformation for SetMetadata {
             }
             return Err(Error::new("Schema required for [updating schema metadata]"));
         };
+
         if matches!(data.value, Value::Struct(_)) {
             data.value =
                 Value::Struct(take_struct(data, schema.fields(), self.defaults, "")?.into());
         }
+
         let updated = self.schemas.get(&schema, || {
             let mut updated = (*schema).clone();
             if let Some(name) = &self.name {

@@ -195,6 +195,7 @@ impl Transformation for Replace {
         if data.value.is_null() {
             return Ok(Some(record));
         }
+
         let Some(schema) = data.schema.clone() else {
             let mut kept = Vec::new();
             for (key, value) in take_map(data, PURPOSE)? {
@@ -210,9 +211,11 @@ impl Transformation for Replace {
                     _ => kept.push((key, value)),
                 }
             }
+
             data.value = Value::Map(kept.into());
             return Ok(Some(record));
         };
+
         let mut values = take_struct(data, schema.fields(), self.defaults, PURPOSE)?;
         let (updated, indexes) = self
             .schemas

@@ -178,8 +178,10 @@ fn every_obeyed_setting_is_read() {
             "ValueToKey" => "value_to_key",
             other => panic!("name the file of {other}"),
         };
+
         let file = folder.join(format!("transform/{file}.rs"));
         let policy = plugin.definition.policy();
+
         // These are declared and read through one constant or table.
         let source = std::fs::read_to_string(&file).unwrap();
         let is_read_indirectly = |key: &str| match key {
@@ -195,6 +197,7 @@ fn every_obeyed_setting_is_read() {
             &file,
         );
     }
+
     let policies: Vec<_> = predicate::all()
         .iter()
         .map(|plugin| plugin.definition.policy())

@@ -123,6 +123,7 @@ fn key_layout(schema: &Schema, fields: &[(Text, FieldPath)]) -> Result<KeyLayout
         key = key.field(name.clone(), parent.clone());
         sources.push(steps);
     }
+
     Ok(KeyLayout {
         schema: key.build()?.into(),
         sources,

@@ -17,6 +17,7 @@ fn check(records: &[(&str, Option<u64>)], steps: &[(usize, &[(&str, u64)])]) {
     for (number, (name, position)) in records.iter().enumerate() {
         deliveries.push(&part(name), position.and_then(at), Some(number));
     }
+
     let mut delivered = BTreeSet::new();
     for (number, expected) in steps {
         delivered.insert(*number);
@@ -101,6 +102,7 @@ fn finished_parts_are_forgotten_but_not_their_positions() {
             .advance(|is_delivered, _, _| is_delivered.then_some(Ok::<_, ()>(())))
             .expect("none fails");
     }
+
     assert_eq!(
         (
             deliveries.parts.len(),

@@ -39,6 +39,7 @@ fn operations_are_repeated_until_the_time_is_over() {
         pauses(&[("errors.retry.timeout", "3000")]),
         [300, 600, 1200]
     );
+
     let capped = [
         ("errors.retry.timeout", "3000"),
         ("errors.retry.delay.max.ms", "500"),
@@ -48,6 +49,7 @@ fn operations_are_repeated_until_the_time_is_over() {
         pauses(&[("errors.retry.timeout", "-1")])[8..],
         [60_000, 60_000, 60_000, 60_000]
     );
+
     let policy = Policy::new(&config(&[("errors.retry.timeout", "-1")]));
     assert_eq!(
         policy.retry_after(&Error::new("wrong"), 1, Duration::ZERO),
@@ -89,6 +91,7 @@ fn headers_tell_where_a_dead_letter_comes_from() {
             "no JSON\nCaused by: expected value at line 1",
         ),
     ];
+
     for ((key, value), (name, text)) in headers.iter().zip(expected) {
         assert_eq!(
             (key.strip_prefix("__connect.errors."), value.as_str()),

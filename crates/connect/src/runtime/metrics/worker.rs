@@ -66,6 +66,7 @@ impl Membership {
             "connector_version",
         ];
         let mut own: Vec<(&str, [String; 4])> = Vec::new();
+
         for (name, connector) in herder
             .connectors()
             .filter(|(_, it)| self.reports(&it.status))
@@ -85,6 +86,7 @@ impl Membership {
                 [state.as_str(), kind, class, connector.version.as_str()].map(str::to_owned),
             ));
         }
+
         write_count(page, "connector", own.len());
         let help = "An attribute of a connector.";
         let mut family = page.family("kafka_connect_connector_metrics", Gauge, help);
@@ -93,6 +95,7 @@ impl Membership {
                 family.sample(&[("connector", *name), (label, value.as_str())], 1_u64);
             }
         }
+
         for (index, label) in LABELS.into_iter().enumerate() {
             let mut family = page.family(&format!("kafka_connect_connector_{label}"), Gauge, help);
             for (name, values) in &own {
@@ -111,6 +114,7 @@ impl Membership {
             Gauge,
             "The state of a task.",
         );
+
         for (name, connector) in herder.connectors() {
             let mut states = Vec::new();
             for (id, task) in connector
@@ -132,6 +136,7 @@ impl Membership {
             }
             own.push((name, states));
         }
+
         write_count(
             page,
             "task",
@@ -171,6 +176,7 @@ impl Membership {
             "Rebalances of this worker.",
             self.rebalances,
         );
+
         if let Some(last) = self.last_rebalance {
             let average = millis(self.rebalance_time) / self.rebalances as f64;
             page.gauge(

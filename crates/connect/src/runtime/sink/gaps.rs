@@ -40,6 +40,7 @@ impl Gap {
             } => (partition, *offset, divergent.unwrap_or(0)),
             _ => return None,
         };
+
         let (topic, number) = partition.rsplit_once('-')?;
         Some(Self {
             at: TopicPartition::new(topic, number.parse().ok()?),
@@ -60,6 +61,7 @@ impl Sink {
             return Err(error.into());
         };
         let Gap { at, offset, resume } = &gap;
+
         // The partition may have been moved since.
         if !consumer.assignment().contains(at)
             || consumer
@@ -68,6 +70,7 @@ impl Sink {
         {
             return Ok(());
         }
+
         if resume < offset {
             return Err(self.lose_tails(consumer, vec![gap]).await);
         }
@@ -78,6 +81,7 @@ impl Sink {
             );
             self.note_deletion(&format!("{at} from {offset} to {resume}"), message)?;
         }
+
         let start = self.logs.reset.start(SystemTime::now()).ok_or(error)?;
         Ok(consumer.seek_to(&[gap.at], start).await?)
     }
@@ -89,6 +93,7 @@ impl Sink {
         if topics.is_empty() {
             return Ok(());
         }
+
         let losses = Losses::new(&*self.logs.store, &self.context.id.connector);
         let stored = losses.topics().await?;
         topics.retain(|(topic, identity)| stored.get(&**topic) != Some(identity));
@@ -99,6 +104,7 @@ impl Sink {
                 self.note_new_topic(topic, old.topic_id.as_deref().unwrap_or_default())?;
             }
         }
+
         if let Err(error) = losses.store_topics(&topics).await {
             self.warn(format!(
                 "a topic that is created again while the sink is stopped goes unnoticed: {error}"
@@ -152,6 +158,7 @@ impl Sink {
             .map(|gap| (gap.at, gap.resume))
             .collect_map();
         let deadline = Instant::now() + SURVEY_TIME;
+
         while Instant::now() < deadline
             && let Ok(event) = timeout_at(deadline, consumer.next_event()).await
         {
@@ -162,13 +169,16 @@ impl Sink {
                 .filter(|gap| gap.resume < gap.offset);
             resumes.extend(gap.map(|gap| (gap.at, gap.resume)));
         }
+
         if resumes.len() > 1 {
             message += &format!(", and likewise in {} more partitions", resumes.len() - 1);
         }
+
         // What the task has taken of the common part must not come again.
         if let Err(error) = self.commit(consumer).await {
             message += &format!("; the last flush has failed: {error}");
         }
+
         let commit = |(at, resume): (TopicPartition, i64)| {
             // What the sink has not made durable comes again.
             let offset = self
@@ -181,6 +191,7 @@ impl Sink {
                     .commit(&at, offset.into(), Some((TRUNCATED, id.as_str().into())));
             (at, commit)
         };
+
         let commits = resumes.into_iter().map(commit).collect_map();
         if let Err(error) = consumer.commit_offsets(&commits).await {
             message +=
@@ -203,6 +214,7 @@ impl Sink {
                 break;
             }
         }
+
         self.commit(consumer).await?;
         let partitions: Vec<_> = self
             .partitions
@@ -211,6 +223,7 @@ impl Sink {
             .cloned()
             .collect();
         self.give_up(&partitions).await?;
+
         let old = self.logs.forget(topic);
         self.note_new_topic(topic, &old.to_string())?;
         let count = self.logs.partition_count(topic);

@@ -168,6 +168,7 @@ impl Logs {
                     (text(BOOKMARK), metadata[TRUNCATED].is_string());
             }
         }
+
         // The worker may have ended between that commit and storing the loss.
         if let Some(id) = text(TRUNCATED).filter(|_| position.is_truncated) {
             self.accepted.check(

@@ -39,6 +39,7 @@ impl Sink {
                 .last_written(at)
                 .filter(|last| (resume..offset).contains(&last.offset));
             let Some(last) = last else { continue };
+
             match is_in_log(&self.logs.cluster, at, last).await? {
                 Some(true) => {}
                 Some(false) => gaps.push(Gap { at: at.clone(), offset, resume }),
@@ -49,9 +50,11 @@ impl Sink {
                 )),
             }
         }
+
         if gaps.is_empty() {
             return Ok(());
         }
+
         // One decision also covers the partitions that the task has not looked at yet.
         for (at, &offset) in &self.committed {
             let is_known =
@@ -80,6 +83,7 @@ async fn is_in_log(
         ..Config::default()
     };
     let mut reader = Consumer::new(cluster, config);
+
     match reader
         .assign(&[(at.clone(), Start::Offset(wanted.offset))], End::Latest)
         .await
@@ -89,6 +93,7 @@ async fn is_in_log(
         }
         assigned => assigned?,
     }
+
     if reader.is_finished() {
         return Ok(Some(false));
     }

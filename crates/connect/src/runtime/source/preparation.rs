@@ -91,6 +91,7 @@ pub(crate) async fn prepare(
             .writable_topics
             .require(&context.guard, &record.topic)?;
     }
+
     let (record, failure) = match transformed {
         Ok(Some(record)) => match context.repeat(|chain| chain.encode(&record)).await {
             Ok(encoded) => return Ok(Preparation::Ready(PreparedRecord::new(&record, encoded))),
@@ -99,6 +100,7 @@ pub(crate) async fn prepare(
         Ok(None) => return Ok(Preparation::Dropped),
         Err(failure) => (original, failure),
     };
+
     let letter =
         record.and_then(|record| letter_of(context, dead_letters, &record, from, &failure));
     context.skip(failure, &place(from.0, from.1))?;

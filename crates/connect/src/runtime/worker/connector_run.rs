@@ -78,12 +78,14 @@ impl ConnectorRun {
     async fn generate_task_configs(self: Arc<Self>, settings: Settings) -> Result<()> {
         let shared = &self.shared;
         let notices = review::stored(&shared.catalogue, &shared.defaults, &settings)?;
+
         // In standalone mode, the request that created the connector has just logged them.
         if shared.defaults.is_distributed {
             notices
                 .iter()
                 .for_each(|notice| tracing::warn!(connector = self.name, "{notice}"));
         }
+
         let guard = admit(shared, &self.written).await?;
         let max_tasks = shared.parse(&settings)?.count("tasks.max");
         let mut connector = shared.connector(&settings)?;

@@ -141,6 +141,7 @@ impl TaskRun {
         let context = self.context(&config, secrets, guard.clone())?;
         let task = shared.task(&settings, &shared.resolve_for(&guard, &self.own).await?)?;
         context.metrics.health().step(Instant::now(), false);
+
         let (mut run, cluster): (Step<'_, Result<()>>, _) = match task {
             Task::Source(mut task) => {
                 task.accept_losses(accepted);
@@ -170,10 +171,12 @@ impl TaskRun {
                     .clients
                     .consumer_config(&self.id.connector, &settings)
                     .await?;
+
                 // The worker's own settings can name another group.
                 guard.require(
                     web::Operation::Read.on_group(own.group_id.clone().unwrap_or_default()),
                 )?;
+
                 let logs = Logs::new(
                     cluster.clone(),
                     shared.offsets.clone(),
@@ -181,6 +184,7 @@ impl TaskRun {
                     &config,
                     accepted.clone(),
                 );
+
                 let consumer = Consumer::new(&cluster, own);
                 (
                     Box::pin(Sink::new(context, task, dead_letters, logs).run(consumer, &config)),
@@ -188,11 +192,13 @@ impl TaskRun {
                 )
             }
         };
+
         let denial = select! {
             outcome = &mut run => return outcome,
             never = self.probe(&cluster) => match never {},
             denial = guard.revoked() => denial,
         };
+
         // The loop stops at its next step. It commits what it has moved, so that this is not repeated.
         let grace = shared
             .config

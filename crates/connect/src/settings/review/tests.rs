@@ -60,6 +60,7 @@ fn check(worker: &str, class: &str, given: &str, expected: &str) {
             .collect(),
     };
     assert_eq!(found.join(" "), expected);
+
     let (infos, _) = validation::validate(&catalogue, &defaults, &given).unwrap();
     assert_eq!(
         infos.refusal().is_some(),
@@ -166,6 +167,7 @@ fn converters_and_transformations_judge_their_settings() {
         "key.converter=StringConverter key.converter.encryption=aes",
         "!key.converter.encryption",
     );
+
     let filter = "transforms=a,a.b transforms.a.type=Filter transforms.a.b.type=HoistField$Key transforms.a.b.field=f";
     source(filter, "");
     source(
@@ -211,6 +213,7 @@ fn the_override_policy_is_obeyed() {
         "!consumer.override.group.id",
     );
     check(&policy("Principal"), "Source", protocol, "");
+
     let class =
         "org.apache.kafka.connect.connector.policy.PrincipalConnectorClientConfigOverridePolicy";
     check(
@@ -219,6 +222,7 @@ fn the_override_policy_is_obeyed() {
         linger,
         "!producer.override.linger.ms",
     );
+
     let allowlist = policy("Allowlist connector.client.config.override.allowlist=linger.ms");
     check(&allowlist, "Source", linger, "");
     check(

@@ -86,6 +86,7 @@ fn check(class: &str, pairs: &[(&str, &str)], expected: &[(&str, &str)]) {
                 .map(|error| (info.value.name.as_str(), error.as_str()))
         })
         .collect();
+
     let is_expected = found.len() == expected.len()
         && expected.iter().all(|(key, part)| {
             found
@@ -128,12 +129,14 @@ fn each_part_is_checked() {
         &[TOPIC, ("taks.max", "2")],
         &[("taks.max", "did you mean tasks.max?")],
     );
+
     let wrong = [TOPIC, ("value.converter", "JsonConvertor")];
     check(
         "FileSource",
         &wrong,
         &[("value.converter", "did you mean JsonConverter?")],
     );
+
     let wrong = [
         TOPIC,
         ("value.converter", "Json"),
@@ -147,12 +150,14 @@ fn each_part_is_checked() {
             "did you mean schemas.enable?",
         )],
     );
+
     let wrong = [TOPIC, ("producer.override.linger", "5")];
     check(
         "FileSource",
         &wrong,
         &[("producer.override.linger", "linger.ms")],
     );
+
     let wrong = [
         TOPIC,
         ("transforms", "a"),
@@ -164,6 +169,7 @@ fn each_part_is_checked() {
         ("transforms.a.field", "Missing"),
     ];
     check("FileSource", &wrong, &errors);
+
     let wrong = [TOPIC, ("transforms", "a"), ("transforms.a.type", "Hoits")];
     check("FileSource", &wrong, &[("transforms.a.type", "Hoits")]);
     check(
@@ -188,6 +194,7 @@ fn settings_for_the_workers_converter_are_checked() {
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect::<Settings>()
     };
+
     let defaults = Defaults {
         value_converter: Some("org.example.JsonConverter".to_owned()),
         ..Defaults::default()
@@ -202,6 +209,7 @@ fn settings_for_the_workers_converter_are_checked() {
         found.value.errors[0].contains("did you mean schemas.enable?"),
         "{found:?}"
     );
+
     let right = settings("value.converter.schemas.enable");
     let (infos, notices) = validate(&catalogue(), &defaults, &right).unwrap();
     assert_eq!(infos.error_count, 0);
@@ -225,6 +233,7 @@ fn keys_of_a_transformation_are_compared_without_their_prefix() {
         ]
         .concat()
     };
+
     let typo = "transforms.a_long_alias.predicat";
     check(
         "FileSource",
@@ -268,6 +277,7 @@ fn a_sink_needs_topics() {
         &[file],
         &[("topics", one), ("topics.regex", one)],
     );
+
     let letters = ("errors.deadletterqueue.topic.name", "t");
     check(
         "FileSink",

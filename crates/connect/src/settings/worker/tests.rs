@@ -48,6 +48,7 @@ fn protection_that_the_worker_lacks_is_refused() {
         check(given, &format!("!{key}"));
         check(&format!("group.id=g {given}"), &format!("!{key}"));
     }
+
     check(
         "config.providers=f config.providers.f.param.allowed.path=/a",
         "!config.providers.f.param.allowed.path",
@@ -114,6 +115,7 @@ fn settings_without_effect_are_named() {
     ] {
         check(given, given.split('=').next().unwrap());
     }
+
     check("offset.storage.file.filename=offsets", "");
     check(
         "group.id=g offset.storage.file.filename=offsets",
@@ -198,6 +200,7 @@ fn the_reference_page_is_fresh() {
             .cloned()
             .fold(ConfigDef::new(), ConfigDef::define)
     };
+
     let differs = |key: &Key, other: &ConfigDef| {
         other
             .get(&key.name)
@@ -237,11 +240,13 @@ with `topic.creation.default.partitions`, `topic.creation.default.replication.fa
         source.to_markdown(OF_SOURCES),
         select(&sink, &|key| differs(key, &source)).to_markdown(&[]),
     );
+
     let path =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/worker-settings.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();
     }
+
     let is_fresh = fs::read_to_string(&path).is_ok_and(|committed| committed == page);
     assert!(
         is_fresh,

@@ -15,6 +15,7 @@ async fn a_sink_gets_its_records_when_its_system_is_back() {
         .collect("t", &[("errors.retry.delay.max.ms", "20")])
         .await;
     place.numbers("t", 20).await;
+
     let retried = || async {
         place
             .connect
@@ -25,6 +26,7 @@ async fn a_sink_gets_its_records_when_its_system_is_back() {
             .then_some(())
     };
     eventually("attempts", retried).await;
+
     let port = place.serve().await;
     let status = "GET /connectors/collect/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
     let (_, answer) = requests::ask(port, status.to_owned()).await;
@@ -34,6 +36,7 @@ async fn a_sink_gets_its_records_when_its_system_is_back() {
     );
     assert!(place.world.taken().is_empty());
     place.world.is_away.store(false, SeqCst);
+
     let all: Vec<u64> = (0..20).collect();
     eventually("all numbers", || async {
         (place.world.taken() == all).then_some(())
@@ -55,6 +58,7 @@ async fn a_task_that_panics_or_hangs_fails_alone_and_starts_again() {
         ];
         place.collect("t", &soon).await;
         place.numbers("t", 5).await;
+
         let trace = place.state("collect", State::Failed).await;
         assert!(trace.contains(expected), "{trace}");
         place.state("numbers", State::Running).await;
@@ -101,6 +105,7 @@ async fn reset(place: &Fixture) {
             .await
             .unwrap();
     }
+
     let address = place.settings["bootstrap.servers"].as_str();
     let admin = client::Admin::new(&Cluster::connect(address).await.unwrap());
     admin.delete_topic("t").await.unwrap();
@@ -121,6 +126,7 @@ async fn bad_records_become_dead_letters() {
         (place.world.taken() == [0, 1, 2, 4, 6, 7]).then_some(())
     })
     .await;
+
     for (number, letter) in ["3", "5"].into_iter().zip(read(&place, "letters", 2).await) {
         assert_eq!(letter.value.as_deref(), Some(number.as_bytes()));
         let header = |name: &str| header(&letter, &format!("__connect.errors.{name}"));
@@ -143,11 +149,13 @@ async fn read(place: &Fixture, topic: &str, count: usize) -> Vec<ConsumedRecord>
         admin.describe_topic(topic).await.ok()
     })
     .await;
+
     let mut consumer = client::Consumer::new(&cluster, client::consumer::Config::default());
     consumer
         .assign_topic(topic, &[], Start::Earliest, End::Never)
         .await
         .unwrap();
+
     let mut records = Vec::new();
     while records.len() < count {
         records.push(consumer.next().await.unwrap().unwrap());
@@ -175,6 +183,7 @@ async fn bad_records_of_sources_become_dead_letters() {
         ("errors.deadletterqueue.topic.name", "letters"),
     ];
     place.put("numbers", "Numbers", &more).await.unwrap();
+
     let letter = read(&place, "letters", 1).await.remove(0);
     assert_eq!(letter.value.as_deref(), Some(&b"3"[..]));
     for (name, expected) in [
@@ -187,6 +196,7 @@ async fn bad_records_of_sources_become_dead_letters() {
     ] {
         assert_eq!(header(&letter, name), expected, "{name}");
     }
+
     let values = read(&place, "t", 7)
         .await
         .into_iter()
@@ -207,11 +217,13 @@ async fn a_record_that_is_too_large_becomes_a_shortened_letter() {
         ("errors.restart.delay.ms", "-1"),
     ];
     place.put("numbers", "Numbers", &more).await.unwrap();
+
     let trace = place.state("numbers", State::Failed).await;
     assert!(
         trace.contains("producer.override.max.request.size") && trace.contains("max.message.bytes"),
         "{trace}"
     );
+
     // The second time, the producer lets the record through, and the broker refuses it.
     for (topic, limit) in [("t1", "1048576"), ("t2", "9000000")] {
         let letters = format!("letters-{topic}");
@@ -224,6 +236,7 @@ async fn a_record_that_is_too_large_becomes_a_shortened_letter() {
             ("producer.override.max.request.size", limit),
         ];
         place.put(topic, "Numbers", &tolerant).await.unwrap();
+
         let letter = read(&place, &letters, 1).await.remove(0);
         assert_eq!(letter.value, None);
         assert_eq!(header(&letter, "__connect.errors.stage"), "KAFKA_PRODUCE");
@@ -231,6 +244,7 @@ async fn a_record_that_is_too_large_becomes_a_shortened_letter() {
             header(&letter, "mainstem.errors.left.out"),
             "the value of 2000000 bytes"
         );
+
         let values = read(&place, topic, 7)
             .await
             .into_iter()
@@ -254,6 +268,7 @@ async fn a_check_of_a_sink_looks_at_its_records() {
         ("connector.class", "Collect"),
         ("topics", "t"),
     ]);
+
     for (value, expected) in [("unreadable", &["value.converter"][..]), ("1", &[])] {
         let record = client::producer::Record {
             topic: "t",
@@ -261,6 +276,7 @@ async fn a_check_of_a_sink_looks_at_its_records() {
             ..<_>::default()
         };
         producer.send(record).await.unwrap().wait().await.unwrap();
+
         let infos = place.connect.validate(&config).await.unwrap();
         let wrong = infos
             .configs
@@ -284,12 +300,14 @@ async fn what_a_source_cannot_read_is_skipped_if_it_may() {
         ("errors.restart.delay.ms", "-1"),
     ];
     place.put("numbers", "Numbers", &more).await.unwrap();
+
     let trace = place.state("numbers", State::Failed).await;
     assert!(
         trace.contains(r#"the record before {"next":3} of {"of":"numbers"}"#),
         "{trace}"
     );
     assert!(trace.contains("a number that cannot be read"), "{trace}");
+
     let config = [&[("name", "n"), ("connector.class", "Numbers")][..], &more].concat();
     let previewed = place.connect.preview(&settings(&config), 10).await.unwrap();
     assert_eq!(previewed.records.len(), 4, "{previewed:?}");
@@ -297,6 +315,7 @@ async fn what_a_source_cannot_read_is_skipped_if_it_may() {
         previewed.warnings[0].starts_with("the connector fails at a record: "),
         "{previewed:?}"
     );
+
     let tolerant = [
         ("errors.tolerance", "all"),
         ("errors.deadletterqueue.topic.name", "letters"),
@@ -317,6 +336,7 @@ async fn what_a_source_cannot_read_is_skipped_if_it_may() {
         .put("numbers", "Numbers", &[&more[..], &tolerant].concat())
         .await
         .unwrap();
+
     let letter = read(&place, "letters", 1).await.remove(0);
     assert_eq!(letter.value.as_deref(), Some(&b"2"[..]));
     assert_eq!(header(&letter, "__connect.errors.stage"), "TASK_POLL");
@@ -339,6 +359,7 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
         .await
         .unwrap();
     read(&place, "t", 3).await;
+
     let producer = client::Producer::new(&cluster, client::producer::Config::default());
     let record = client::producer::Record {
         topic: "t",
@@ -347,6 +368,7 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
     };
     producer.send(record).await.unwrap().wait().await.unwrap();
     place.world.panics.store(true, SeqCst);
+
     let more = [
         ("errors.tolerance", "all"),
         ("errors.deadletterqueue.topic.name", "letters"),
@@ -354,6 +376,7 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
         ("errors.restart.delay.max.ms", "20"),
     ];
     place.collect("t", &more).await;
+
     let failures = || async {
         let page = place.connect.metrics().await.unwrap();
         let failed = page.lines().find_map(|line| {
@@ -369,11 +392,13 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
     .await;
     place.connect.stop().await;
     read(&place, "letters", 1).await;
+
     let mut consumer = client::Consumer::new(&cluster, client::consumer::Config::default());
     consumer
         .assign_topic("letters", &[], Start::Earliest, End::Latest)
         .await
         .unwrap();
+
     let mut count = 0;
     while consumer.next().await.unwrap().is_some() {
         count += 1;

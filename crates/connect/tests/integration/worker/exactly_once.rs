@@ -140,11 +140,13 @@ impl Platform {
                 counters: Vec::new(),
             })
         };
+
         let definition = ConfigDef::new().define(Key::new("abort.before", Type::Long).optional());
         let mut catalogue = plugins::catalogue(&self.world);
         catalogue
             .connectors
             .push(ConnectorPlugin::source("Counters", definition, new.clone()).with_connector(new));
+
         let more = [
             ("exactly.once.source.support", support),
             ("session.timeout.ms", "3000"),
@@ -333,6 +335,7 @@ async fn the_leader_fences_a_task_that_the_next_generation_does_not_have() {
     platform.limit.store(10, SeqCst);
     put(&worker, &[("tasks.max", "2")]).await;
     platform.has_exactly(both(10)).await;
+
     let zombie = platform.begin("workers-c-1", "t", "", "1010").await;
     // A leader that was fenced by mistake claims the topic again.
     Admin::new(&platform.cluster)
@@ -352,6 +355,7 @@ async fn the_leader_fences_a_task_that_the_next_generation_does_not_have() {
     assert!(zombie.commit().await.1.is_err(), "the zombie has committed");
     platform.limit.store(20, SeqCst);
     platform.has_exactly(both(20)).await;
+
     let (status, answer) = worker.ask("PUT", "/connectors/c/fence", &Value::Null).await;
     assert_eq!(
         (status, &answer["message"]),
@@ -365,6 +369,7 @@ async fn the_late_failure_of_a_zombie_does_not_stay_in_the_status() {
     let worker = platform.worker("enabled").await;
     put(&worker, &[]).await;
     worker.runs_on("c", 1, &[worker.id()].into()).await;
+
     let late = r#"{"state":"FAILED","trace":"fenced","worker_id":"zombie:1","generation":0}"#;
     platform
         .begin("zombie", "statuses", "status-task-c-0", late)
@@ -394,6 +399,7 @@ async fn a_task_waits_for_offsets_behind_an_open_transaction() {
         .broker
         .connect()
         .create_with("offsets", 1, &[("cleanup.policy", "compact")]);
+
     let worker = platform.worker("enabled").await;
     let key = r#"["c",{"first":0}]"#;
     platform
@@ -403,6 +409,7 @@ async fn a_task_waits_for_offsets_behind_an_open_transaction() {
         .await
         .1
         .unwrap();
+
     let open = platform
         .begin(
             "other",
@@ -582,6 +589,7 @@ async fn a_sink_gets_no_aborted_records_and_commits_behind_the_markers() {
         .await
         .1
         .unwrap();
+
     let worker = platform.worker("disabled").await;
     must(
         &worker,
@@ -595,6 +603,7 @@ async fn a_sink_gets_no_aborted_records_and_commits_behind_the_markers() {
         (answer["offsets"][0]["offset"]["kafka_offset"].as_i64()? >= 6).then_some(())
     })
     .await;
+
     let mut taken = platform.world.taken();
     taken.dedup();
     assert_eq!(taken, [2]);

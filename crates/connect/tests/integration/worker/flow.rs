@@ -44,6 +44,7 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
         .await;
     taken(&place, 1).await;
     place.numbers("t", 20).await;
+
     let read = r#"sink_record_read_total{connector="collect",task="0"} 20"#;
     eventually("the next records are read", || async {
         place
@@ -55,6 +56,7 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
             .then_some(())
     })
     .await;
+
     // Another member makes the sink give up its partition, and get it back.
     let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str())
         .await
@@ -65,6 +67,7 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
     };
     let mut other = Consumer::new(&cluster, config);
     other.subscribe(["other"]).unwrap();
+
     let other = tokio::spawn(async move { while other.next_event().await.is_ok() {} });
     let admin = Admin::new(&cluster);
     eventually("a second member", || async {
@@ -78,6 +81,7 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
             .then_some(())
     })
     .await;
+
     // The result is the same if the sink hears of it later.
     sleep(Duration::from_millis(200)).await;
     assert_eq!(place.world.taken(), [0]);
@@ -116,6 +120,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
     place.numbers("t", 10).await;
     place.collect("t", &[]).await;
     taken(&place, 10).await;
+
     let position = |partition: &[(&str, serde_json::Value)], (key, value): (&str, u64)| Position {
         partition: Some(
             partition
@@ -125,6 +130,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
         ),
         offset: Some([(key.to_owned(), value.into())].into()),
     };
+
     let at = position(
         &[("kafka_topic", "t".into()), ("kafka_partition", 0.into())],
         ("kafka_offset", 7),
@@ -134,6 +140,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
         .alter_offsets("collect", Some(vec![at.clone()]))
         .await;
     assert!(matches!(refused, Err(Problem::Invalid(text)) if text.contains("STOPPED")));
+
     for name in ["collect", "numbers"] {
         place
             .connect
@@ -141,12 +148,14 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
             .await
             .unwrap();
     }
+
     place
         .connect
         .alter_offsets("collect", Some(vec![at.clone()]))
         .await
         .unwrap();
     assert_eq!(place.connect.offsets("collect").await.unwrap(), [at]);
+
     let next = position(&[("of", "numbers".into())], ("next", 9));
     place
         .connect
@@ -154,6 +163,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
         .await
         .unwrap();
     assert_eq!(place.connect.offsets("numbers").await.unwrap(), [next]);
+
     for name in ["numbers", "collect"] {
         place
             .connect
@@ -161,6 +171,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
             .await
             .unwrap();
     }
+
     let expected: Vec<u64> = (0..10).chain(7..10).chain([9]).collect();
     eventually("what was asked for again", || async {
         (place.world.taken() == expected).then_some(())
@@ -184,6 +195,7 @@ async fn figures_tell_how_fast_a_task_is_and_when_it_made_its_last_step() {
         (rate > 0.0 && ratio > 0.0 && ratio <= 1.0).then_some(())
     })
     .await;
+
     let port = place.serve().await;
     let task = || async {
         let request = "GET /connectors/numbers/status HTTP/1.0\r\nHost: localhost\r\n\r\n";

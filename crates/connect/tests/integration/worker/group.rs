@@ -60,6 +60,7 @@ impl Worker {
             ("consumer.session.timeout.ms", "6000"),
         ]);
         all.extend(settings(more));
+
         let runtime = Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -126,6 +127,7 @@ impl Worker {
                         &Value::Null,
                     )
                     .await;
+
                 let all = status["tasks"].as_array()?;
                 let running = all.iter().filter(|task| task["state"] == "RUNNING").count();
                 let workers = all
@@ -176,19 +178,23 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
     for worker in &workers {
         worker.is_ready().await;
     }
+
     // One of the two is not the leader, and passes the requests on.
     let collect = json!({ "connector.class": "Collect", "topics": "t", "tasks.max": "3" });
     let (status, answer) = workers[0]
         .ask("PUT", "/connectors/numbers/config", &numbers(1000))
         .await;
     assert_eq!(status, 201, "{answer}");
+
     let (status, answer) = workers[1]
         .ask("PUT", "/connectors/collect/config", &collect)
         .await;
     assert_eq!(status, 201, "{answer}");
     taken(&world, 1000).await;
+
     let both = workers.iter().map(Worker::id).collect();
     workers[0].runs_on("collect", 3, &both).await;
+
     // One dies while records flow.
     let left = workers.remove(0);
     let lost = workers.remove(0);
@@ -197,6 +203,7 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
     drop(lost);
     left.runs_on("collect", 3, &[left.id()].into()).await;
     taken(&world, 3000).await;
+
     // Another one comes, and knows everything.
     let new = Worker::start(&broker, &world);
     new.is_ready().await;
@@ -204,6 +211,7 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
         .ask("GET", "/connectors/numbers/config", &Value::Null)
         .await;
     assert_eq!((status, &answer["count"]), (200, &json!("3000")));
+
     let (status, _) = new
         .ask("PUT", "/connectors/numbers/stop", &Value::Null)
         .await;
@@ -215,6 +223,7 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
         (offsets["offsets"][0]["offset"] == json!({ "next": 3000 })).then_some(())
     })
     .await;
+
     let (status, _) = new.ask("DELETE", "/connectors/numbers", &Value::Null).await;
     assert_eq!(status, 204);
     let (_, names) = left.ask("GET", "/connectors", &Value::Null).await;
@@ -231,10 +240,12 @@ async fn offsets_change_once_tasks_have_ended_on_all_workers() {
     for worker in &workers {
         worker.is_ready().await;
     }
+
     let first = &workers[0];
     let ask = |method: &'static str, path: String, body: Value| async move {
         first.ask(method, &path, &body).await
     };
+
     // Each worker gets the task of one of them.
     let names = ["a", "b"];
     for name in names {
@@ -242,6 +253,7 @@ async fn offsets_change_once_tasks_have_ended_on_all_workers() {
         let (status, answer) = ask("PUT", format!("/connectors/{name}/config"), config).await;
         assert_eq!(status, 201, "{answer}");
     }
+
     for name in names {
         eventually("the last position", || async {
             let (_, offsets) = ask("GET", format!("/connectors/{name}/offsets"), Value::Null).await;
@@ -249,6 +261,7 @@ async fn offsets_change_once_tasks_have_ended_on_all_workers() {
         })
         .await;
     }
+
     world.ends_slowly.store(true, SeqCst);
     for name in names {
         let (status, _) = ask("PUT", format!("/connectors/{name}/stop"), Value::Null).await;
@@ -271,10 +284,12 @@ async fn a_log_level_for_the_cluster_is_told_to_all_workers() {
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let worker = Worker::start(&broker, &Arc::new(World::default()));
     worker.is_ready().await;
+
     // Workers in Java have loggers that this one has not.
     let path = "/admin/loggers/org.apache.kafka.connect?scope=cluster";
     let (status, _) = worker.ask("PUT", path, &json!({ "level": "debug" })).await;
     assert_eq!(status, 204);
+
     let cluster = client::Cluster::connect(broker.address().to_string().as_str())
         .await
         .unwrap();
@@ -300,11 +315,13 @@ async fn tasks_of_a_lost_worker_do_not_look_as_if_they_ran() {
         ("num.partitions", "4"),
     ]);
     let world = Arc::new(World::default());
+
     // The first one leads.
     let leader = Worker::with_delay(&broker, &world, "600000");
     leader.is_ready().await;
     let other = Worker::with_delay(&broker, &world, "600000");
     other.is_ready().await;
+
     let collect = json!({ "connector.class": "Collect", "topics": "t", "tasks.max": "4" });
     leader
         .ask("PUT", "/connectors/numbers/config", &numbers(10))
@@ -315,6 +332,7 @@ async fn tasks_of_a_lost_worker_do_not_look_as_if_they_ran() {
     leader
         .runs_on("collect", 4, &[leader.id(), other.id()].into())
         .await;
+
     let lost = other.id();
     drop(other);
     eventually("the tasks of the lost worker have none", || async {

@@ -133,6 +133,7 @@ async fn a_loss_moves_with_its_task_and_ends_with_a_reset() {
         )
     };
     place.world.has_gap.store(true, SeqCst);
+
     let first = start();
     first.is_ready().await;
     first
@@ -142,12 +143,14 @@ async fn a_loss_moves_with_its_task_and_ends_with_a_reset() {
             &json!({"connector.class": "Numbers", "topic": "t", "count": "5"}),
         )
         .await;
+
     let trace = trace_in_state(&first, "n", "FAILED").await;
     first.connect.stop().await;
     place.world.has_gap.store(false, SeqCst);
     let second = start();
     second.is_ready().await;
     assert_eq!(trace_in_state(&second, "n", "FAILED").await, trace);
+
     for (method, path) in [("PUT", "stop"), ("DELETE", "offsets"), ("PUT", "resume")] {
         assert!(
             second
@@ -172,6 +175,7 @@ async fn a_group_reads_restart_delays_from_providers_and_shares_lasting_outages(
             "org.apache.kafka.common.config.provider.FileConfigProvider",
         ),
     ];
+
     let worker = Worker::of(
         plugins::catalogue(&place.world),
         &place.settings["bootstrap.servers"],
@@ -181,6 +185,7 @@ async fn a_group_reads_restart_delays_from_providers_and_shares_lasting_outages(
     worker.is_ready().await;
     place.produce(0..1).await;
     place.world.panics.store(true, SeqCst);
+
     let config = json!({"connector.class": "Collect", "topics": "t", "errors.restart.delay.ms": format!("${{file:{}:delay}}", file.display())});
     assert_eq!(
         worker.ask("PUT", "/connectors/c/config", &config).await.0,
@@ -253,6 +258,7 @@ async fn records_that_were_deleted_unread_are_a_warning_or_a_loss() {
         place
             .collect("t", &[("errors.deleted.records", behavior)])
             .await;
+
         if behavior == "fail" {
             assert!(
                 place
@@ -262,6 +268,7 @@ async fn records_that_were_deleted_unread_are_a_warning_or_a_loss() {
             );
             place.connect.accept_loss("collect").await.unwrap();
         }
+
         place.has_taken(5..9).await;
         place.has_metric("warnings", "collect", 1).await;
     }
@@ -283,6 +290,7 @@ async fn a_topic_that_was_created_again_under_a_stopped_sink_is_a_warning_or_a_l
         place
             .collect("t", &[("errors.deleted.records", behavior)])
             .await;
+
         if behavior == "fail" {
             assert!(
                 place
@@ -292,6 +300,7 @@ async fn a_topic_that_was_created_again_under_a_stopped_sink_is_a_warning_or_a_l
             );
             place.connect.accept_loss("collect").await.unwrap();
         }
+
         place.has_taken(0..20).await;
         place.has_metric("warnings", "collect", 1).await;
     }
@@ -307,6 +316,7 @@ async fn a_sink_skips_to_its_own_offset_only_if_the_log_has_its_last_record() {
         place.has_taken(0..9).await;
         place.restart().await;
         place.commit(2, String::new()).await;
+
         let written = place.world.fingerprints.lock().unwrap()[6];
         *place.world.last_written.lock().unwrap() = Some(Fingerprint { offset, ..written });
         place.world.taken.lock().unwrap().clear();

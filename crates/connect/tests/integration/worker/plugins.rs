@@ -61,6 +61,7 @@ pub(crate) fn catalogue(world: &Arc<World>) -> Catalogue {
         .define(Key::new("unreadable", Type::Long).default("-1"))
         .define(Key::new("large", Type::Long).default("-1"))
         .define(Key::new("password", Type::Password).optional());
+
     let collect = ConfigDef::new();
     let (world, sources) = (world.clone(), world.clone());
     let connectors = vec![
@@ -78,6 +79,7 @@ pub(crate) fn catalogue(world: &Arc<World>) -> Catalogue {
             Ok(Collect(world.clone()))
         }),
     ];
+
     let empty = ConfigDef::new;
     Catalogue {
         connectors,
@@ -134,6 +136,7 @@ impl Numbers {
         let partition = Arc::new([("of".to_owned(), "numbers".into())].into());
         let topic: Arc<str> = config.string("topic").into();
         world.running.lock().unwrap().push(topic.clone());
+
         let count = number("count");
         let batch = number("batch");
         let bad = config.int("bad");
@@ -180,11 +183,13 @@ impl SourceTask for Numbers {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 return Ok(Vec::new());
             }
+
             let unreadable = u64::try_from(self.unreadable).unwrap_or(u64::MAX);
             let mut end = self.count.min(self.next + self.batch);
             if (self.next + 1..end).contains(&unreadable) {
                 end = unreadable;
             }
+
             let value = |number: u64| match i64::try_from(number) {
                 Ok(bad) if bad == self.bad => Value::Int64(bad),
                 Ok(large) if large == self.large => Value::string("0".repeat(2_000_000)),
@@ -199,6 +204,7 @@ impl SourceTask for Numbers {
                 self.next += 1;
                 return Err(Error::new("a number that cannot be read").about(record(unreadable)));
             }
+
             let records = (self.next..end).map(record).collect();
             self.next = end;
             Ok(records)
@@ -235,6 +241,7 @@ impl SinkTask for Collect {
             if world.is_away.load(SeqCst) {
                 return Err(Error::retriable("the database is away"));
             }
+
             let mut reply = SinkReply::default();
             if let Some(first) = records.first()
                 && let Some(last) = self
@@ -244,6 +251,7 @@ impl SinkTask for Collect {
                 reply.rewind.insert(first.at.clone(), last.offset + 1);
                 return Ok(reply);
             }
+
             for (place, record) in records.iter().enumerate() {
                 let number = record.record.value.value.as_str().unwrap().parse().unwrap();
                 if world.bad.lock().unwrap().contains(&number) {
@@ -252,6 +260,7 @@ impl SinkTask for Collect {
                     world.taken.lock().unwrap().push(number);
                 }
             }
+
             while world.is_slow.load(SeqCst) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }

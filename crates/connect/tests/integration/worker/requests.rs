@@ -38,12 +38,14 @@ async fn pages_of_other_sites_cannot_control_the_worker() {
         ask(port, put("example.com", "application/json")).await.0,
         421
     );
+
     let (status, answer) = ask(port, put("localhost", "application/json; charset=utf-8")).await;
     assert_eq!(status, 201, "{answer}");
     assert!(
         answer.contains("[hidden]") && !answer.contains("secret-1"),
         "{answer}"
     );
+
     let config = settings(&[
         ("connector.class", "Numbers"),
         ("name", "a"),
@@ -55,6 +57,7 @@ async fn pages_of_other_sites_cannot_control_the_worker() {
         infos.contains("[hidden]") && !infos.contains("secret-1"),
         "{infos}"
     );
+
     let hidden = CONFIG.replace("secret-1", "[hidden]");
     // What a worker has shown can be tried again.
     let shown = settings(&[
@@ -64,11 +67,13 @@ async fn pages_of_other_sites_cannot_control_the_worker() {
         ("count", "1"),
         ("password", "[hidden]"),
     ]);
+
     let previewed = place.connect.preview(&shown, 5).await.unwrap();
     assert_eq!(
         (previewed.records.len(), previewed.warnings),
         (1, Vec::new())
     );
+
     let unknown = place
         .put(
             "b",
@@ -145,6 +150,7 @@ async fn the_worker_obeys_or_refuses_settings_that_protect_its_api() {
             .0,
         404
     );
+
     let extension = settings(&[("rest.extension.classes", "BasicAuthSecurityRestExtension")]);
     let error = Connect::start(plugins::catalogue(&Arc::default()), &extension)
         .unwrap_err()
@@ -162,6 +168,7 @@ async fn settings_without_effect_reach_the_log() {
         .with_max_level(tracing::Level::WARN)
         .with_writer(Arc::new(log.reopen().unwrap()))
         .init();
+
     let is_named = |key: &str| {
         std::fs::read_to_string(log.path())
             .unwrap()
@@ -169,6 +176,7 @@ async fn settings_without_effect_reach_the_log() {
     };
     serve(&[("plugin.path", "plugins")]).await;
     assert!(is_named("plugin.path"));
+
     let fixture = Fixture::new();
     let numbers = |stray| {
         [
@@ -185,6 +193,7 @@ async fn settings_without_effect_reach_the_log() {
         .await
         .unwrap();
     assert!(is_named("stray.at.validate"));
+
     for stray in ["stray.at.create", "stray.at.update"] {
         fixture
             .connect

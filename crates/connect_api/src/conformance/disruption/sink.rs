@@ -47,6 +47,7 @@ pub async fn check_sink_disruption(
     if disruption == Disruption::Restore {
         system.back_up().await;
     }
+
     assert_eq!(
         run.write(system, AFTER_BACKUP).await,
         Outcome::Complete,
@@ -55,6 +56,7 @@ pub async fn check_sink_disruption(
     if moment == Moment::Stopped {
         run.task = None;
     }
+
     system.disrupt(disruption).await;
     let (mut run, first_kept) = match disruption {
         Disruption::OtherCluster => (Run::new(plugin, "second-cluster", "second-topic"), 0),
@@ -66,6 +68,7 @@ pub async fn check_sink_disruption(
         Disruption::Silence => (run, 0),
         Disruption::Restore | Disruption::Recreate => (run, AFTER_DISRUPTION.start),
     };
+
     let outcome = run.write(system, AFTER_DISRUPTION).await;
     let expected = match outcome {
         Outcome::Stopped(_) => return outcome,
@@ -79,6 +82,7 @@ pub async fn check_sink_disruption(
             AFTER_DISRUPTION
         }
     };
+
     let stored = system.stored().await;
     let missing: Vec<_> = expected.filter(|number| !stored.contains(number)).collect();
     assert!(
@@ -134,6 +138,7 @@ impl<'a> Run<'a> {
                 offset: self.end(),
             });
         }
+
         let deadline = Instant::now() + DEADLINE;
         while self.committed < self.end() {
             match timeout(SILENCE_TIMEOUT, self.step(&system.settings())).await {
@@ -178,11 +183,13 @@ impl<'a> Run<'a> {
                         },
                     );
                 }
+
                 let begin = task.assigned(std::slice::from_ref(&self.at)).await?;
                 self.next = begin.get(&self.at).copied().unwrap_or(self.committed);
                 self.task.insert(task)
             }
         };
+
         let batch = &self.log[self.log.partition_point(|record| record.offset < self.next)..];
         if !batch.is_empty()
             || task
@@ -195,6 +202,7 @@ impl<'a> Run<'a> {
             }
             self.next = reply.rewind.get(&self.at).copied().unwrap_or(end);
         }
+
         self.committed = match task.flush().await? {
             Durable::Everything => self.next,
             Durable::Before(offsets) => offsets.get(&self.at).copied().unwrap_or(self.committed),

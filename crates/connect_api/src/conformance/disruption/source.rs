@@ -51,6 +51,7 @@ pub async fn check_source_disruption(
     if disruption == Disruption::Restore {
         system.back_up().await;
     }
+
     system.write(AFTER_BACKUP).await;
     assert_eq!(
         run.read(system, AFTER_BACKUP).await,
@@ -60,6 +61,7 @@ pub async fn check_source_disruption(
     if moment == Moment::Stopped {
         run.task = None;
     }
+
     system.disrupt(disruption).await;
     system.write(AFTER_DISRUPTION).await;
     let outcome = run.read(system, AFTER_DISRUPTION).await;
@@ -108,6 +110,7 @@ impl Run<'_> {
                     if missing.is_empty() {
                         return Outcome::Complete;
                     }
+
                     if is_late {
                         return self.reason().unwrap_or_else(|| {
                             panic!("the task looks healthy without the records {missing:?}")
@@ -154,16 +157,19 @@ impl Run<'_> {
                 self.task.insert(task)
             }
         };
+
         let mut records = Vec::new();
         let mut positions = SourceOffsets::new();
         for record in task.poll(MAX_POLL_BYTES).await? {
             positions.extend(record.offset.map(|offset| (record.partition, offset)));
             records.push(record.record);
         }
+
         positions.extend(task.take_positions());
         if !positions.is_empty() {
             task.delivered(&positions).await?;
         }
+
         self.committed.extend(positions);
         self.committed
             .retain(|_, offset| !is_offset_tombstone(offset));

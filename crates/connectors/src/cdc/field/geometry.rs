@@ -99,6 +99,7 @@ impl Shape {
                 [bytes(wkb.to_vec()), srid, Value::Null].into(),
             ));
         }
+
         let number = |at: usize| {
             Some(Value::Float64(f64::from_le_bytes(
                 *wkb.get(at..)?.first_chunk()?,
@@ -145,6 +146,7 @@ impl Shape {
             ];
             Value::Struct(fields.into())
         };
+
         let (kind, name) = match (self, &numbers[..]) {
             (Self::Point, &[x, y]) => return Some(point(x, y)),
             (Self::Circle, &[x, y, radius]) => {
@@ -167,6 +169,7 @@ impl Shape {
             (Self::Path, _) => (LINE_STRING, "path"),
             _ => return None,
         };
+
         let points = u32::try_from(numbers.len() / 2).ok()?;
         let header = if kind == POLYGON {
             vec![kind, 1, points]

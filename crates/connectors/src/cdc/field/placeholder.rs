@@ -78,6 +78,7 @@ mod tests {
             },
             BitDigits(99),
         ];
+
         let small = [
             Boolean,
             Int16,
@@ -94,6 +95,7 @@ mod tests {
             Interval,
             Named("Uuid"),
         ];
+
         let mut kinds: Vec<_> = large
             .iter()
             .chain(&small)
@@ -109,6 +111,7 @@ mod tests {
             .map(Kind::Shape),
         );
         kinds.extend([self::Vector::Floats, self::Vector::Sparse].map(Kind::Vector));
+
         let plain = Modes {
             placeholder: PLACEHOLDER.into(),
             money_scale: 2,

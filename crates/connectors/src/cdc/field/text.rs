@@ -72,6 +72,7 @@ fn item(rest: &mut &str) -> Option<Option<String>> {
         (word, *rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
         return (!word.is_empty()).then(|| (word != "NULL").then(|| word.to_owned()));
     };
+
     let mut text = String::new();
     let mut characters = quoted.chars();
     loop {
@@ -81,6 +82,7 @@ fn item(rest: &mut &str) -> Option<Option<String>> {
             other => text.push(other),
         }
     }
+
     *rest = characters.as_str();
     Some(Some(text))
 }

@@ -161,6 +161,7 @@ pub(super) fn interval(text: &str, as_text: bool) -> Option<Value> {
             _ => return None,
         }
     }
+
     if as_text {
         let hours = micros / (3600 * SECOND);
         let minutes = micros / (60 * SECOND) % 60;
@@ -171,6 +172,7 @@ pub(super) fn interval(text: &str, as_text: bool) -> Option<Value> {
             "P{years}Y{months}M{days}DT{hours}H{minutes}M{seconds}S"
         )));
     }
+
     let seconds =
         (i128::from(years) * 12 + i128::from(months)) * 2_629_800 + i128::from(days) * 86_400;
     i64::try_from(seconds * i128::from(SECOND) + i128::from(micros))
@@ -267,6 +269,7 @@ pub(crate) fn write_time(out: &mut String, micros: i64, digits: Option<u8>) {
         seconds / 60 % 60,
         seconds % 60
     );
+
     let end = match digits {
         Some(digits) => out.len() - 6_usize.saturating_sub(digits.into()),
         None => out.trim_end_matches('0').len(),

@@ -39,6 +39,7 @@ impl Vector {
                 .split_terminator(',');
             items.map(number).collect::<Option<_>>().map(Value::Array)
         };
+
         match self {
             Self::Doubles => list(|text| text.parse().ok().map(Value::Float64)),
             Self::Floats => list(|text| text.parse().ok().map(Value::Float32)),

@@ -33,6 +33,7 @@ impl Mysql {
             "SELECT id, character_set_name FROM information_schema.collations",
         )
         .await?;
+
         if collations.iter().any(|[id, _]| id.is_empty()) {
             collations = records(
                 self,
@@ -40,6 +41,7 @@ impl Mysql {
             )
             .await?;
         }
+
         let charsets = collations
             .into_iter()
             .filter_map(|[id, name]| Some((id.parse().ok()?, name)));
@@ -74,6 +76,7 @@ impl Mysql {
             from: SQL.table(id),
             ..Description::default()
         };
+
         for [
             name,
             type_name,
@@ -94,6 +97,7 @@ impl Mysql {
                 scale.parse().unwrap_or(0),
                 self.is_mariadb,
             );
+
             let is_expression = extra.contains("DEFAULT_GENERATED");
             let default = (has_no_default == "0")
                 .then(|| default_value(&kind, &default, self.is_mariadb, is_expression))
@@ -112,6 +116,7 @@ impl Mysql {
                 labels: literals(&full_type),
             });
         }
+
         if description.primary_key.len() > 1 {
             // Without a primary key, the first unique index without nulls takes its place.
             let sql = format!(
@@ -155,12 +160,14 @@ impl Mysql {
                     .to_owned(),
             );
         }
+
         let scope = if self.is_mariadb { "GLOBAL" } else { "PERSIST" };
         let keep = if self.is_mariadb {
             "put it into the option file, and "
         } else {
             ""
         };
+
         for (name, wanted) in VARIABLES {
             match self.variable(name).await? {
                 Some(value) if value != wanted => {
@@ -174,6 +181,7 @@ impl Mysql {
                 _ => {}
             }
         }
+
         let problems = problems
             .into_iter()
             .map(|problem| Finding::new("database.hostname", format!("names a server {problem}")));
@@ -192,6 +200,7 @@ impl Mysql {
             settings.report.warn(format!("database.hostname {message}"));
             None
         };
+
         let name = if self.variable("log_replica_updates").await?.is_some() {
             "log_replica_updates"
         } else {
@@ -203,10 +212,12 @@ impl Mysql {
                 true,
             ));
         }
+
         let [_, _, only, ignored, _] = unless_denied(self.log_status().await)?;
         if only.is_empty() && ignored.is_empty() {
             return Ok(None);
         }
+
         let is_logged = |id: &TableId| {
             let names = |list: &str| list.split(',').any(|name| name == id.namespace.as_str());
             if only.is_empty() {
@@ -215,8 +226,10 @@ impl Mysql {
                 names(&only)
             }
         };
+
         let mut tables = self.all_tables().await?;
         tables.retain(|id| settings.reads(id));
+
         // Without an include list, the server's filter chooses the databases.
         let is_demanded = !settings.namespaces.include.is_empty()
             || !settings.tables.include.is_empty()
@@ -291,6 +304,7 @@ impl Mysql {
                     || names.iter().any(|name| granted.contains(name))
             })
         };
+
         let has_snapshot = settings.snapshot_mode != SnapshotMode::NoData;
         let locks = has_snapshot
             && !self.is_mariadb
@@ -313,6 +327,7 @@ impl Mysql {
                     || has(&["RELOAD", "FLUSH_TABLES", "LOCK TABLES"], false),
             ),
         ];
+
         let missing: Vec<_> = needs
             .into_iter()
             .filter(|(_, is_met)| !is_met)
@@ -332,12 +347,14 @@ impl Mysql {
                 format!("lacks privileges; run: {sql};"),
             ));
         }
+
         if self.variable("server_id").await? == Some(self.server_id.to_string()) {
             findings.push(Finding::new(
                 "database.server.id",
                 "is the id of the server itself; choose another",
             ));
         }
+
         if let Some(id) = &settings.signal_table
             && self.describe_table(id).await?.is_none()
         {

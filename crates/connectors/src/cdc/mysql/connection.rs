@@ -197,6 +197,7 @@ impl Mysql {
         } else if self.variable("gtid_mode").await?.as_deref() != Some("ON") {
             gtids.clear();
         }
+
         Ok(Position {
             file: file.into(),
             pos,
@@ -222,6 +223,7 @@ impl Mysql {
             let [file, pos] = self.visible_end().await?;
             return self.position(&file, &pos, String::new()).await;
         }
+
         let is_locked = self.settings.config.lowercase("snapshot.locking.mode") != "none";
         let lock = if is_locked {
             Some(self.lock().await?)
@@ -229,6 +231,7 @@ impl Mysql {
             None
         };
         let position = self.end_of_log().await?;
+
         // Only a transaction in the set of GTIDs is sure to be visible.
         if !is_locked && position.gtids.is_none() {
             return Err(Finding::new(
@@ -237,6 +240,7 @@ impl Mysql {
             )
             .into());
         }
+
         self.begin_transaction().await?;
         if let Some(mut session) = lock {
             session.run("UNLOCK TABLES").await.map_err(explain)?;
@@ -252,6 +256,7 @@ impl Mysql {
             .run(&format!("SET lock_wait_timeout = {seconds}"))
             .await
             .map_err(explain)?;
+
         match session.run("FLUSH LOCAL TABLES WITH READ LOCK").await {
             Err(error) if !error.is_retriable() => {
                 let tables: Vec<_> = self
@@ -282,6 +287,7 @@ impl Mysql {
         {
             return Err(finding.into());
         }
+
         if snapshot && self.settings.follows_log() {
             self.snapshot_at = Some(self.begin_watched_snapshot().await?);
             self.log.follows_snapshot = offset.is_none();
@@ -289,6 +295,7 @@ impl Mysql {
             self.begin_transaction().await?;
             self.snapshot_at = Some(stored.clone().unwrap_or_default());
         }
+
         self.done = match stored.or_else(|| self.snapshot_at.clone()) {
             Some(position) => position,
             None => self.end_of_log().await?,
@@ -296,6 +303,7 @@ impl Mysql {
         if offset.is_none() && self.settings.follows_log() {
             self.done.file_time = Some(self.file_time(&self.done.file).await?);
         }
+
         self.log.start_at(self.done.clone());
         Ok(())
     }
@@ -317,6 +325,7 @@ impl Mysql {
                 }
             }
         }
+
         if !places.is_empty() {
             let decoded = rows(self, &format!("SELECT {}", expressions.join(", ")))
                 .await?
@@ -337,6 +346,7 @@ impl Mysql {
             let Some(charset) = labels.undecoded.take() else {
                 continue;
             };
+
             let expressions: Vec<_> = labels
                 .texts
                 .iter()
@@ -384,6 +394,7 @@ impl Mysql {
         };
         let file = &self.log.position.file;
         let pos = self.log.source.pos;
+
         match entry.map_err(|reason| {
             Error::new(format!(
                 "the binary log cannot be read at {file}:{pos}: {reason}"

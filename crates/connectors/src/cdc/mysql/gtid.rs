@@ -45,6 +45,7 @@ impl GtidSet {
                 );
                 continue;
             };
+
             let server = u128::from_str_radix(&uuid.replace('-', ""), 16).ok()?;
             let mut tag = String::new();
             for interval in intervals.split(':') {
@@ -143,6 +144,7 @@ impl Gtid {
         let mut server = 0;
         let mut tag = String::new();
         let mut number = 0;
+
         loop {
             match input.variable()? {
                 1 => {
@@ -220,6 +222,7 @@ impl fmt::Display for GtidSet {
                 .iter()
                 .try_for_each(|(first, last)| write!(f, ":{first}-{last}"))?;
         }
+
         for (domain, (server, number)) in &self.domains {
             write!(
                 f,

@@ -81,6 +81,7 @@ impl Mysql {
         else {
             return Ok(None);
         };
+
         if let Some(gtids) = gtids.clone().filter(|_| server != self.identity) {
             return self.compare_gtids(gtids).await;
         }
@@ -122,9 +123,11 @@ impl Mysql {
         if executed.contains(&read) {
             return Ok(None);
         }
+
         let reason = format!(
             "the server lacks transactions that were read from another one: it has `{executed}`, and the offset `{read}`"
         );
+
         // A replica can still catch up.
         if self.is_replica().await? {
             Err(Error::retriable(reason))

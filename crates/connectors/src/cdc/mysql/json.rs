@@ -60,6 +60,7 @@ impl Writer<'_> {
             0
         })?);
         self.out.push(if is_object { '{' } else { '[' });
+
         for index in 0..count {
             if index > 0 {
                 self.out.push(',');
@@ -68,6 +69,7 @@ impl Writer<'_> {
                 let key = data.get(keys.size(width)?..)?.get(..keys.size(2)?)?;
                 write!(self.out, "{}:", Json::from(str::from_utf8(key).ok()?)).ok()?;
             }
+
             let kind = entries.byte()?;
             let entry = entries.take(width)?;
             let is_inline = matches!(kind, LITERAL | 5 | 6) || width == 4 && matches!(kind, 7 | 8);
@@ -81,6 +83,7 @@ impl Writer<'_> {
                 depth + 1,
             )?;
         }
+
         self.out.push(if is_object { '}' } else { ']' });
         Some(())
     }
@@ -91,6 +94,7 @@ impl Writer<'_> {
         if column_type == 246 {
             return values::decimal(input.byte()?, input.byte()?, &mut input, self.out);
         }
+
         self.out.push('"');
         if matches!(column_type, 7 | 10..=12) {
             let packed = input.little(8)?.cast_signed();
@@ -107,6 +111,7 @@ impl Writer<'_> {
             )
             .ok()?;
         }
+
         self.out.push('"');
         Some(())
     }

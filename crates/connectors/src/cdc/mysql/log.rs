@@ -146,6 +146,7 @@ impl Log {
         if header.end != 0 {
             self.source.pos = header.end.saturating_sub(header.size).into();
         }
+
         let before = self
             .transaction
             .as_ref()
@@ -161,6 +162,7 @@ impl Log {
                 header.end.into()
             });
         }
+
         if header.seconds != 0 {
             let commit = self
                 .transaction
@@ -171,6 +173,7 @@ impl Log {
                 header.server_id,
             );
         }
+
         self.decode(header, Input(body), before)
             .unwrap_or_else(|| Err(format!("an event of the type {} is malformed", header.kind)))
     }
@@ -251,6 +254,7 @@ impl Log {
     fn rotate(&mut self, mut input: Input<'_>) -> Option<()> {
         let pos = input.little(8)?;
         let mut name = input.0;
+
         // Before the first format description, nobody has removed the checksum.
         if !self.has_format {
             if self.position.gtids.is_none() {
@@ -261,6 +265,7 @@ impl Log {
                 name = shorter;
             }
         }
+
         // A stream that begins at GTIDs names the start of the file, although it skips what was read.
         let name = str::from_utf8(name).ok()?;
         if self.position.file.as_str() != name || self.position.file_time.is_none() {
@@ -302,6 +307,7 @@ impl Log {
                 ..Transaction::default()
             })
             .events = 1;
+
         // Another server can divide the same transaction into other events. Its rows are then sent again.
         let is_same = |resumed: &Position| {
             resumed.gtids.is_none()
@@ -443,6 +449,7 @@ impl Log {
                 if let Some(Some(number)) = self.numbers.get(&table) {
                     self.tables[*number as usize].described_by.clear();
                 }
+
                 let is_captured = if table.name.is_empty() {
                     self.settings.namespaces.allows(&table.namespace)
                 } else {
@@ -461,6 +468,7 @@ impl Log {
                         self.settings.report.note_moved_rows(&moved);
                     }
                 }
+
                 if is_captured && self.settings.schema_changes {
                     Entry::SchemaChange {
                         table,
@@ -472,6 +480,7 @@ impl Log {
             }
             _ => Entry::Nothing,
         };
+
         if index == 0 {
             self.transaction.get_or_insert_with(|| Transaction {
                 end: header.end.into(),
@@ -549,11 +558,13 @@ impl Log {
             self.number(&id)
         };
         self.transaction.as_mut()?.tables.insert(logged, number);
+
         let Some(number) =
             number.filter(|number| self.tables[*number as usize].described_by != input.0)
         else {
             return Some(Ok(Entry::Nothing));
         };
+
         Some(match table_map::columns(&id, input, &self.server) {
             Ok((description, encodings)) => {
                 self.tables[number as usize] = KnownTable {
@@ -582,6 +593,7 @@ impl Log {
             else {
                 continue;
             };
+
             if let Encoding::String {
                 charset: charset @ Charset::Binary,
                 padded: 4 | 16,
@@ -596,6 +608,7 @@ impl Log {
                 };
                 column.kind = known.kind.clone();
             }
+
             if known.kind == column.kind {
                 *column = Column {
                     optional: column.optional,
@@ -617,6 +630,7 @@ impl Log {
             .get(&logged)
             .copied()
             .or((logged == NO_TABLE).then_some(None))?;
+
         let Some(table) = table else {
             return Some(Ok(Entry::Nothing));
         };
@@ -629,10 +643,12 @@ impl Log {
             166.. => return self.refuse(COMPRESSED),
             _ => self.transaction.as_mut()?.has_rows = true,
         }
+
         if kind >= 30 {
             let extra = input.size(2)?.checked_sub(2)?;
             input.take(extra)?;
         }
+
         let operation = [Operation::Create, Operation::Update, Operation::Delete]
             [usize::from(if kind >= 30 { kind - 30 } else { kind - 23 })];
         let count = input
@@ -646,6 +662,7 @@ impl Log {
                 );
             }
         }
+
         self.rows = (!input.0.is_empty()).then(|| Rows {
             table,
             operation,
@@ -671,6 +688,7 @@ impl Log {
                 })
                 .transpose()
         };
+
         let before = row(rows.operation != Operation::Create)?;
         let after = row(rows.operation != Operation::Delete)?;
         let change = Change {

@@ -68,6 +68,7 @@ impl<E> Lookahead<E> {
         } else if sql == b"ROLLBACK" && self.undo(0) {
             header.kind = COMMIT;
         }
+
         self.is_holding |= has_rows(&header);
         if matches!(sql, b"COMMIT" | b"ROLLBACK")
             || matches!(header.kind, 4 | COMMIT | 33 | 34 | 38 | 42 | 162)
@@ -75,6 +76,7 @@ impl<E> Lookahead<E> {
             (self.is_holding, self.last_released) = (false, None);
             self.savepoints.clear();
         }
+
         self.bytes += header.size as usize + OVERHEAD;
         self.events.push_back((header, event));
     }

@@ -43,6 +43,7 @@ impl SnapshotWatch {
                 );
                 continue;
             };
+
             let event = stream.next().await.map_err(explain_log)?;
             let kind = event.header().event_type_raw();
             let body = event.data();
@@ -72,6 +73,7 @@ impl Mysql {
                     "the snapshot waits for the prepared XA transaction `{xid}`; commit it or roll it back"
                 )));
             }
+
             let at = self.begin_snapshot().await?;
             let is_clear = self.prepared().await?.is_empty();
             let mut watch = SnapshotWatch {
@@ -85,6 +87,7 @@ impl Mysql {
             }
             rows(self, "COMMIT").await?;
         }
+
         Err(Error::retriable(
             "the snapshot waits for a moment without prepared XA transactions; an incremental snapshot needs none",
         ))
@@ -125,6 +128,7 @@ impl Mysql {
             .await,
         )?;
         watch.catch_up(self).await?;
+
         if self
             .watch
             .insert(watch)

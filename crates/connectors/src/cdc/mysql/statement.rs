@@ -82,6 +82,7 @@ pub(super) fn classify(database: &str, sql: &str) -> Statement {
             .trim()
             .to_owned()
     };
+
     match () {
         () if is(0, "BEGIN") || is(0, "XA") && is(1, "START") => Statement::Begin,
         () if is(0, "XA") && is(1, "END") => Statement::XaEnd(xid()),
@@ -145,6 +146,7 @@ pub(super) fn moved_tables(database: &str, sql: &str) -> Vec<TableId> {
     if is(0, "DROP") && is(1, "DATABASE SCHEMA") {
         return vec![TableId::new(word(if is(2, "IF") { 4 } else { 2 }), "")];
     }
+
     let renames = |at: usize| is(at, "RENAME") && !is(at + 1, "COLUMN INDEX KEY TABLE TABLES");
     let moves_rows = |at: usize| {
         is(at, "SELECT")
@@ -155,6 +157,7 @@ pub(super) fn moved_tables(database: &str, sql: &str) -> Vec<TableId> {
     if !(0..words.len()).any(moves_rows) {
         return Vec::new();
     }
+
     let precedes_name = |at: &usize| {
         is(*at, "TABLE TABLES") || renames(*at) || is(0, "DROP RENAME") && is(*at, ", TO")
     };
@@ -183,6 +186,7 @@ fn joined_tables(database: &str, sql: &str) -> Vec<TableId> {
         if depth == 0 && is(index, "SET WHERE ORDER FIELDS") {
             break;
         }
+
         let is_name = !is(index, "LOW_PRIORITY QUICK IGNORE FROM SELECT (");
         if is_name
             && is(
@@ -213,6 +217,7 @@ fn words(mut rest: &str, max: usize) -> Vec<(String, bool)> {
         let Some(first) = rest.chars().next() else {
             break;
         };
+
         if let Some(comment) = rest.strip_prefix("/*") {
             rest = comment.split_once("*/").map_or("", |(_, after)| after);
         } else if first == '#' || rest.starts_with("-- ") {

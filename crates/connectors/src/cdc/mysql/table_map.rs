@@ -75,6 +75,7 @@ fn read<'a>(
         numbers: 0,
         texts: [0; 2],
     };
+
     while let Some(kind) = input.byte() {
         let value = Input(input.counted()?);
         metadata
@@ -83,12 +84,14 @@ fn read<'a>(
             .into_iter()
             .for_each(|field| *field = value);
     }
+
     if metadata.field(NAMES).0.is_empty() {
         *problem = "has a change that was logged without the names of its columns. Run: SET GLOBAL binlog_row_metadata = 'FULL'; \
                     and reset the offsets for a new snapshot"
             .to_owned();
         return None;
     }
+
     let mut description = Description {
         id: id.clone(),
         ..Description::default()
@@ -104,6 +107,7 @@ fn read<'a>(
             );
             return None;
         };
+
         let optional = nullable[index / 8] >> (index % 8) & 1 == 1;
         description.columns.push(Column {
             name,
@@ -116,6 +120,7 @@ fn read<'a>(
         });
         encodings.push(encoding);
     }
+
     while let Some(index) = metadata.field(PRIMARY_KEY).packed() {
         description.primary_key.push(index);
     }
@@ -123,6 +128,7 @@ fn read<'a>(
         description.primary_key.push(index);
         metadata.field(PRIMARY_KEY_WITH_PREFIXES).packed()?;
     }
+
     (!types.is_empty()
         && description
             .primary_key
@@ -165,6 +171,7 @@ impl<'a> Metadata<'a> {
                 collation = own;
             }
         }
+
         Some(
             self.server
                 .charsets

@@ -175,6 +175,7 @@ impl RowDecoder {
             }
             other => write(other, input, text)?,
         }
+
         buffer.extend_from_slice(text.as_bytes());
         Some(())
     }
@@ -337,12 +338,14 @@ pub(super) fn decimal(
         Some(())
     };
     out.push_str(if is_negative { "-" } else { "" });
+
     let start = out.len();
     out.push('0');
     [whole % 9]
         .into_iter()
         .chain(std::iter::repeat_n(9, whole / 9))
         .try_for_each(|digits| group(digits, out))?;
+
     let zeros = out[start..out.len() - 1]
         .bytes()
         .take_while(|digit| *digit == b'0')

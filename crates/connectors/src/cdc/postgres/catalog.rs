@@ -71,6 +71,7 @@ impl Postgres {
              WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND c.oid >= 16384 AND n.nspname <> 'information_schema' ORDER BY 1, 2",
             SQL.text(self.publication())
         );
+
         let settings = self.settings.clone();
         let candidate = |[schema, name, entry, flags @ .., identity]: [String; 12]| {
             let [
@@ -83,6 +84,7 @@ impl Postgres {
                 may_select,
                 is_owned,
             ] = flags.map(|it| it == "t");
+
             let id = TableId::new(&schema, &name);
             let wanted = settings
                 .identities
@@ -127,6 +129,7 @@ impl Postgres {
              WHERE n.nspname = {schema} AND c.relname = {name}",
             SQL.text(self.publication())
         );
+
         let Some([oid, kind, condition, published]) = records(self, &sql).await?.pop() else {
             return Ok(None);
         };
@@ -139,6 +142,7 @@ impl Postgres {
         if self.snapshot_at.is_some() {
             self.pin(oid, id, &from).await?;
         }
+
         let mut attributes = self.attributes(oid).await?;
         if let Ok(published) = serde_json::from_str::<Vec<String>>(&published) {
             // A publication of all columns does not always list the generated ones.
@@ -149,6 +153,7 @@ impl Postgres {
                 attributes.retain(|attribute| published.contains(&attribute.name));
             }
         }
+
         let columns: Vec<_> = attributes
             .iter()
             .map(|it| (it.name.as_str(), it.type_oid, it.modifier))
@@ -175,6 +180,7 @@ impl Postgres {
         if rows(self, &is_same).await?.is_empty() {
             return Err(changed());
         }
+
         rows(self, &format!("SELECT FROM {from} LIMIT 0")).await?;
         let rewritten = format!(
             "SELECT 1 FROM pg_catalog.pg_class WHERE relkind = 'r' AND relfilenode IS DISTINCT FROM pg_catalog.pg_relation_filenode(oid) \
@@ -195,6 +201,7 @@ impl Postgres {
             .iter()
             .map(|it| (it.name.as_str(), it.type_oid, it.modifier))
             .collect();
+
         for attribute in attributes
             .iter()
             .filter(|it| it.is_generated && columns.iter().all(|column| column.0 != it.name))
@@ -204,6 +211,7 @@ impl Postgres {
                 self.settings.report.warn(format!("only snapshots have the generated column `{name}`, so a copy of it gets stale; name it in column.exclude.list"));
             }
         }
+
         let mut description = self
             .description(&relation.id, &columns, &attributes)
             .await?;
@@ -213,6 +221,7 @@ impl Postgres {
         let key = &mut description.primary_key;
         let is_same =
             key.len() == identity.len() && key.iter().all(|index| identity.contains(index));
+
         if relation.identity == b'd' && !identity.is_empty() && !is_same
             || relation.identity == b'i' && key.is_empty()
         {
@@ -237,6 +246,7 @@ impl Postgres {
             id: id.clone(),
             ..Description::default()
         };
+
         for (name, type_oid, modifier) in columns {
             let mut column = types.column(name, *type_oid, *modifier);
             if let Some(attribute) = attributes.iter().find(|attribute| attribute.name == *name) {
@@ -245,11 +255,13 @@ impl Postgres {
             }
             description.columns.push(column);
         }
+
         let mut key: Vec<_> = attributes
             .iter()
             .filter_map(|it| Some((it.key_order?, &it.name)))
             .collect();
         key.cold_sort();
+
         let key: Option<_> = key
             .into_iter()
             .map(|(_, name)| description.position(name))
@@ -268,6 +280,7 @@ impl Postgres {
              FROM pg_catalog.pg_attribute LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum \
              WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
         );
+
         let attribute = |[
             name,
             type_oid,
@@ -302,6 +315,7 @@ impl Postgres {
              pg_catalog.scale(0::money::numeric) FROM pg_catalog.pg_type t JOIN used USING (oid)",
             oids.join(",")
         );
+
         let mut types = Types::default();
         for [oid, name, form, inner, modifier, labels, money_scale] in records(self, &sql).await? {
             let inner = inner.parse().unwrap_or_default();

@@ -128,6 +128,7 @@ pub(super) fn default_value(column: &Column, expression: &str) -> Option<Vec<u8>
     if !has_defaults || expression.is_empty() || expression.starts_with("NULL") {
         return None;
     }
+
     let inner = expression.strip_prefix('(').unwrap_or(expression);
     let name = inner
         .find(|it: char| !it.is_ascii_alphanumeric() && !matches!(it, '_' | '.'))
@@ -143,6 +144,7 @@ pub(super) fn default_value(column: &Column, expression: &str) -> Option<Vec<u8>
             _ => column.kind.zero().to_vec(),
         });
     }
+
     let Some((_, quoted)) = expression.split_once('\'') else {
         return Some(expression.into());
     };

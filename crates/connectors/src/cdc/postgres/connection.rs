@@ -122,6 +122,7 @@ impl Postgres {
             inventory: Inventory::default(),
             published_by: HashMap::new(),
         };
+
         let version = scalar(&mut postgres, "SHOW server_version_num").await?;
         postgres.version = version.parse::<u32>().unwrap_or_default() / 10_000;
         if postgres.version < 12 {
@@ -159,6 +160,7 @@ impl Postgres {
             connector = self.settings.name,
             "creating the slot {slot}, which waits for open transactions"
         );
+
         let mut session = open(&self.settings, true).await?;
         let created = session
             .run(&format!(
@@ -174,6 +176,7 @@ impl Postgres {
                     .unwrap_or_default(),
             )
         };
+
         let lsn = parse_lsn(&column(1))
             .ok_or_else(|| Error::new("the server has not said where the new slot begins"))?;
         if snapshot {
@@ -201,16 +204,19 @@ impl Postgres {
             }
             return Ok(());
         }
+
         self.history = self.identify().await?.0;
         if scalar(self, "SELECT pg_catalog.pg_is_in_recovery()").await? == "t" {
             self.history.timeline = 0;
         }
+
         let stored = offset.and_then(|offset| History::of(offset, self.read.commit));
         let stored = stored.filter(|stored| stored.publication == self.history.publication);
         self.coverage = stored
             .and(offset)
             .and_then(Coverage::of)
             .unwrap_or_default();
+
         let missing = self.compare_publication().await?;
         self.prepare().await?;
         let still_missing = self.compare_publication().await?;
@@ -219,6 +225,7 @@ impl Postgres {
             .and_then(Inventory::of)
             .unwrap_or_default();
         self.compare_inventory().await?;
+
         for id in missing
             .iter()
             .filter(|id| offset.is_some() && !snapshot && !still_missing.contains(id))
@@ -227,6 +234,7 @@ impl Postgres {
                 "`{id}` is captured from now on; its earlier rows come only with an incremental snapshot"
             ));
         }
+
         self.confirmed = match self.slot().await? {
             Some(slot) if !slot.is_lost => {
                 if snapshot {
@@ -244,6 +252,7 @@ impl Postgres {
                 self.create_slot(false, snapshot).await?
             }
         };
+
         let last = stored
             .filter(|_| self.confirmed <= self.read.commit)
             .map(|stored| stored.last);
@@ -271,6 +280,7 @@ impl Postgres {
                     .map_or(error, Error::from));
             }
         };
+
         let row = session.run("IDENTIFY_SYSTEM").await.map_err(explain)?;
         let number = |index: usize| {
             str::from_utf8(row.get(index)?.as_deref()?)
@@ -298,12 +308,14 @@ impl Postgres {
             },
             mut session,
         ) = self.identify().await?;
+
         if system != stored.system {
             return Ok(Some(format!(
                 "the offset is of the database system {}, and the server is {system}",
                 stored.system
             )));
         }
+
         if stored.timeline == 0 || stored.timeline == timeline {
             return Ok(None);
         }
@@ -316,6 +328,7 @@ impl Postgres {
                 Err(error) => return Err(explain(error)),
             };
         }
+
         Ok(stored.divergence(
             position,
             &String::from_utf8_lossy(&file.unwrap_or_default()),
@@ -348,6 +361,7 @@ impl Postgres {
             } => replay.reach(lsn.saturating_sub(1)),
             _ => Verdict::Repeated,
         };
+
         match verdict {
             Verdict::Repeated => Ok(true),
             Verdict::Verified => {
@@ -379,11 +393,13 @@ impl Postgres {
         let Some(slot) = self.slot().await? else {
             return Ok(Some(format!("the replication slot `{name}` is gone")));
         };
+
         if slot.is_lost {
             return Ok(Some(format!(
                 "the server has removed log that the slot `{name}` needs; see max_slot_wal_keep_size"
             )));
         }
+
         let history = History::of(offset, commit);
         let last = commit.max(history.map_or(0, |history| history.last.lsn));
         let end = self.end_of_log("insert").await?;
@@ -394,6 +410,7 @@ impl Postgres {
                 show_lsn(end)
             )));
         }
+
         // Before its first commit, Debezium confirms the last change.
         let known = if commit == 0 {
             offset
@@ -403,12 +420,14 @@ impl Postgres {
         } else {
             commit
         };
+
         if slot.confirmed <= known {
             let Some(history) = history else {
                 return Ok(None);
             };
             return self.compare_history(history, commit).await;
         }
+
         let moved = format!(
             "the slot `{name}` is at {}, past the offset {}",
             show_lsn(slot.confirmed),
@@ -419,6 +438,7 @@ impl Postgres {
                 "{moved}; if nothing was lost, set offset.mismatch.strategy=trust_slot"
             )));
         }
+
         self.settings
             .report
             .warn(format!("{moved}; changes between them are not captured"));
@@ -445,10 +465,12 @@ impl Postgres {
             .replicate(&command)
             .await
             .map_err(explain)?;
+
         // The server would silently begin at the slot. Now that the slot is taken, nobody else can move it.
         if self.slot().await?.is_none_or(|slot| slot.confirmed > from) {
             return Err(Error::retriable("another client has moved the slot"));
         }
+
         self.stream = Some(stream);
         self.send_confirmation();
         Ok(())
@@ -485,6 +507,7 @@ impl Postgres {
         if self.is_replayed(lsn, &message)? {
             return Ok(Entry::Nothing);
         }
+
         let limit = self.snapshot_at.unwrap_or(u64::MAX);
         let is_after_snapshot = match message {
             Message::Begin { commit, .. } => commit >= limit,
@@ -493,11 +516,13 @@ impl Postgres {
             } => !is_transactional && lsn > limit,
             _ => false,
         };
+
         if is_after_snapshot {
             self.read.commit = limit;
             self.pending.push_front((lsn, message));
             return Ok(Entry::Nothing);
         }
+
         Ok(match message {
             Message::Keepalive if !self.in_transaction => {
                 self.read.commit = self.read.commit.max(lsn.min(limit));
@@ -589,6 +614,7 @@ impl Postgres {
                         now(),
                     );
                 }
+
                 if self.messages.allows(&prefix) {
                     Entry::Message { prefix, content }
                 } else {

@@ -60,6 +60,7 @@ impl Postgres {
         let publication = self.publication().to_owned();
         let mut missing = Vec::new();
         let newest_entry = self.coverage.newest_entry;
+
         // Without an include list, a publication of the user's own chooses the tables.
         let is_demanded = self.is_filtered() || !settings.tables.include.is_empty();
         for table @ Candidate { id, .. } in tables.iter().filter(|table| settings.reads(&table.id))
@@ -104,6 +105,7 @@ impl Postgres {
             SQL.text(self.publication()),
             self.slot_name()
         );
+
         let entry = |[schema, name, xid]: [String; 3]| {
             Some((TableId::new(&schema, &name), xid.parse::<u32>().ok()?))
         };
@@ -138,6 +140,7 @@ impl Postgres {
         if !self.is_filtered() || self.version < 13 || rows(self, &sql).await?.is_empty() {
             return Ok(());
         }
+
         for Candidate {
             id,
             is_partitioned,
@@ -154,6 +157,7 @@ impl Postgres {
             {
                 continue;
             }
+
             let sql = format!(
                 "ALTER PUBLICATION {} ADD TABLE {}",
                 SQL.quote(self.publication()),
@@ -184,10 +188,12 @@ impl Postgres {
                 ),
             ));
         }
+
         findings.extend(missing.iter().map(|id| {
             let sql = format!("ALTER PUBLICATION {publication} ADD TABLE {}", SQL.table(id));
             Finding::new("publication.name", format!("lacks `{id}`, whose changes are not captured; run: {sql}; and take an incremental snapshot"))
         }));
+
         let sql = format!(
             "SELECT restart_lsn - '0/0' FROM pg_catalog.pg_replication_slots WHERE slot_name = '{}'",
             self.slot_name()

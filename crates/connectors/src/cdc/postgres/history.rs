@@ -39,6 +39,7 @@ impl History {
         else {
             return None;
         };
+
         (end == position).then_some(Self {
             system,
             timeline,
@@ -75,6 +76,7 @@ impl History {
                 .filter(|word| word.parse() == Ok(timeline))
                 .and_then(|_| parse_lsn(words.next()?))
         };
+
         match file.lines().find_map(end) {
             Some(end) if end >= position => None,
             Some(end) => Some(format!(

@@ -123,6 +123,7 @@ impl Postgres {
         let Some([publication, has_all]) = records(self, &sql).await?.pop() else {
             return Ok(());
         };
+
         let publication = publication.parse().unwrap_or(0);
         let is_first = self.inventory.publication == 0;
         if !is_first && publication != self.inventory.publication {
@@ -131,6 +132,7 @@ impl Postgres {
                 self.publication()
             ));
         }
+
         let sql = format!(
             "WITH published AS MATERIALIZED (SELECT c.oid, nspname, relname FROM pg_catalog.pg_publication_tables \
              JOIN pg_catalog.pg_namespace n ON nspname = schemaname JOIN pg_catalog.pg_class c ON relnamespace = n.oid AND relname = tablename \
@@ -138,6 +140,7 @@ impl Postgres {
              UNION SELECT oid, pg_catalog.pg_partition_ancestors(oid)::oid FROM pg_catalog.pg_class WHERE relkind = 'r' AND relispartition) \
              SELECT l.oid, p.oid, nspname, relname FROM leaves l JOIN published p ON p.oid = ancestor ORDER BY 1, 2"
         );
+
         let mut next = Inventory {
             publication,
             text: Some(format!("{publication:x}")),
@@ -145,6 +148,7 @@ impl Postgres {
         };
         let mut departed = self.inventory.keys.clone();
         let mut unlisted = self.inventory.sole_digest().unwrap_or_default();
+
         for [oid, published, schema, name] in records(self, &sql).await? {
             let id = TableId::new(&schema, &name);
             let key = key(oid.parse().unwrap_or(0), &id);
@@ -152,6 +156,7 @@ impl Postgres {
             if !settings.captures(&id) {
                 continue;
             }
+
             if key <= unlisted.max_key {
                 unlisted.sum = unlisted.sum.wrapping_sub(mix(key));
             } else if is_new {
@@ -176,12 +181,14 @@ impl Postgres {
             }
             next.insert(key, id);
         }
+
         if unlisted.sum != 0 {
             settings.report.warn(format!("the captured tables have changed while the task was disconnected, and of more than {MAX_LISTED} it cannot tell which; DROP, RENAME and ATTACH give no events for rows"));
         }
         if !departed.is_empty() {
             self.report_departures(departed).await?;
         }
+
         self.inventory = next;
         Ok(())
     }
@@ -226,6 +233,7 @@ impl Postgres {
         else {
             return Ok(None);
         };
+
         let is_older = creator != xid;
         let sql = match may_read.as_str() {
             "t" => format!(
@@ -235,6 +243,7 @@ impl Postgres {
             _ => format!("SELECT {is_older} AND pg_catalog.pg_relation_size({oid}::oid) > 0"),
         };
         rows(self, "BEGIN READ ONLY; SET LOCAL lock_timeout = 100").await?;
+
         let found = scalar(self, &sql).await;
         rows(self, "ROLLBACK").await?;
         Ok(Some(found.map(|found| found == "t")))

@@ -67,6 +67,7 @@ pub(crate) fn decode(mut data: Bytes) -> Option<(u64, Message)> {
         b'w' => drop(data.try_get_u128().ok()?),
         _ => return None,
     }
+
     let data = &mut data;
     let message = match data.try_get_u8().ok()? {
         b'B' => Message::Begin {
@@ -146,6 +147,7 @@ fn change(data: &mut Bytes, operation: Operation) -> Option<Change> {
         before: None,
         after: None,
     };
+
     while let Ok(kind) = data.try_get_u8() {
         match kind {
             // A key has null in all other columns.
@@ -155,6 +157,7 @@ fn change(data: &mut Bytes, operation: Operation) -> Option<Change> {
             _ => return None,
         }
     }
+
     let is_whole = if operation == Operation::Delete {
         change.before.is_some()
     } else {

@@ -56,6 +56,7 @@ impl Position {
                 kind: kind?,
             })
         };
+
         // The offset of a snapshot has only `lsn`.
         let of_snapshot = number("lsn").filter(|_| !offset.contains_key("lsn_proc"));
         Self {
@@ -76,6 +77,7 @@ impl Position {
             ("messageType", kind.into()),
             ("ts_usec", micros.into()),
         ];
+
         if let Some(change) = self.change {
             entries.extend([
                 ("txId", change.xid.into()),

@@ -71,6 +71,7 @@ impl Postgres {
                     && table.new_identity.is_none()
                     && self.is_captured(table, has_publication)
             };
+
             let statements: Vec<_> = tables
                 .iter()
                 .filter(lacks_key)
@@ -110,6 +111,7 @@ impl Postgres {
             "<> 'f'"
         };
         let mut tables = BTreeSet::new();
+
         for [schema, name, column, is_primary] in
             records(self, &format!("{UNLOGGED_COLUMNS} {identities}")).await?
         {

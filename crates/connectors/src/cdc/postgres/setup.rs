@@ -72,6 +72,7 @@ impl Postgres {
              FROM pg_catalog.pg_replication_slots s WHERE slot_name = '{}'",
             self.slot_name()
         );
+
         let slot = |[confirmed, is_lost, plugin, other_database, other_user]: [String; 5]| {
             let confirmed = parse_lsn(&confirmed).unwrap_or_default();
             Slot {
@@ -121,10 +122,12 @@ impl Postgres {
         if mode != "all_tables" {
             added.retain(|table| mode != "no_tables" && self.settings.reads(&table.id));
         }
+
         if exists {
             let sql = format!("ALTER PUBLICATION {name} ADD TABLE {}", list(&added));
             return (mode == "filtered" && !added.is_empty()).then_some((sql, added));
         }
+
         let what = match mode.as_str() {
             "all_tables" => " FOR ALL TABLES".to_owned(),
             _ if added.is_empty() => String::new(),
@@ -145,6 +148,7 @@ impl Postgres {
         if let Some(finding) = findings.into_iter().next() {
             return Err(finding.into());
         }
+
         for sql in self
             .candidates()
             .await?
@@ -156,6 +160,7 @@ impl Postgres {
 
             rows(self, &sql).await?;
         }
+
         self.publish_partitioned().await?;
         let findings = self.check_tables().await?;
         self.settings.report.set_findings(&findings);
@@ -182,6 +187,7 @@ impl Postgres {
             pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'), rolname, \
             pg_catalog.current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_catalog.pg_replication_slots), \
             pg_catalog.current_setting('max_replication_slots')::int + 10 FROM pg_catalog.pg_roles WHERE rolname = current_user";
+
         let [
             wal_level,
             may_replicate,
@@ -191,6 +197,7 @@ impl Postgres {
             free_slots,
             more_slots,
         ] = records(self, FACTS).await?.pop().unwrap_or_default();
+
         let mut findings = Vec::new();
         let mut note = |key: &str, message: String| findings.push(Finding::new(key, message));
         let restart = |problem: &str, setting: &str| {
@@ -198,6 +205,7 @@ impl Postgres {
                 "names a server {problem}; run: ALTER SYSTEM SET {setting}; and restart the server"
             )
         };
+
         if wal_level != "logical" {
             note(
                 "database.hostname",
@@ -207,6 +215,7 @@ impl Postgres {
                 ),
             );
         }
+
         if may_replicate != "t" {
             note(
                 "database.user",
@@ -216,6 +225,7 @@ impl Postgres {
                 ),
             );
         }
+
         if self.settings.config.boolean("slot.failover") && self.version < 17 {
             note(
                 "slot.failover",
@@ -225,6 +235,7 @@ impl Postgres {
                 ),
             );
         }
+
         match self.slot().await? {
             Some(slot) => self
                 .check_slot(&slot)
@@ -241,6 +252,7 @@ impl Postgres {
             }
             None => {}
         }
+
         let tables = self.candidates().await?;
         let exists = self.has_publication().await?;
         let foreign: Vec<_> = tables
@@ -248,12 +260,14 @@ impl Postgres {
             .filter(|table| !table.is_owned)
             .filter_map(set_identity)
             .collect();
+
         if !foreign.is_empty() {
             note(
                 "replica.identity.autoset.values",
                 format!("names tables of other owners; {}", run(foreign)),
             );
         }
+
         let Some((sql, added)) = self.publish(&tables, exists) else {
             return Ok((findings, None));
         };
@@ -264,6 +278,7 @@ impl Postgres {
         let may_publish = mode != "all_tables"
             && (exists || may_create == "t")
             && added.iter().all(|table| table.is_owned);
+
         if mode == "disabled" || is_superuser != "t" && !may_publish {
             note(
                 "publication.name",
@@ -272,6 +287,7 @@ impl Postgres {
                 ),
             );
         }
+
         let keyless = added
             .iter()
             .filter(|table| !table.has_identity && !table.is_partitioned);
@@ -301,6 +317,7 @@ impl Postgres {
         else {
             return Ok(None);
         };
+
         let advice = format!(
             "choose another name, or stop that client, or run: SELECT pg_terminate_backend({pid});"
         );
@@ -317,6 +334,7 @@ impl Postgres {
             other_database,
             ..
         } = slot;
+
         if !other_database.is_empty() {
             Some(format!(
                 "names a slot of the database `{other_database}`; {other}"
@@ -353,12 +371,14 @@ impl Postgres {
             .filter(|table| !table.may_select)
             .map(grant)
             .collect();
+
         if !grants.is_empty() {
             findings.push(Finding::new(
                 "database.user",
                 format!("may not read all captured tables; {}", run(grants)),
             ));
         }
+
         if !settings.follows_log() {
             return Ok(findings);
         }
@@ -370,6 +390,7 @@ impl Postgres {
         {
             findings.push(SQL.missing_signal_table(id));
         }
+
         let is_named = |table: &&Candidate| {
             is_signal(table) || !settings.tables.include.is_empty() && settings.captures(&table.id)
         };
@@ -379,6 +400,7 @@ impl Postgres {
             !table.is_published && !table.is_partition && !table.is_partitioned
         };
         let missing: Vec<_> = named.iter().copied().filter(is_missing).collect();
+
         if exists && !is_filtered && !missing.is_empty() {
             let sql = format!(
                 "ALTER PUBLICATION {} ADD TABLE {}",
@@ -390,6 +412,7 @@ impl Postgres {
                 format!("names tables that the publication lacks; run: {sql};"),
             ));
         }
+
         let has_partitions = named.iter().any(|table| table.is_partition);
         findings.extend(self.check_log_contents(&tables, exists).await?);
         if let Some(root) = named

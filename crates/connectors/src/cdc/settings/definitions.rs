@@ -191,6 +191,7 @@ text(
             "`BIGINT UNSIGNED` as `long`, or as a `precise` decimal.",
         ),
     ];
+
     if flavor == Flavor::Mysql {
         keys.push(flag(
             "include.query",
@@ -216,6 +217,7 @@ fn filters(flavor: Flavor) -> Vec<Key> {
             "database.blacklist",
         ],
     };
+
     let outer = if flavor == Flavor::Postgres {
         "schema"
     } else {
@@ -242,6 +244,7 @@ fn filters(flavor: Flavor) -> Vec<Key> {
             format!("{outer}.table.column"),
         ),
     ];
+
     let keys =
         lists
             .into_iter()
@@ -423,6 +426,7 @@ fn types(flavor: Flavor) -> Vec<Key> {
             "nanoseconds",
         ],
     };
+
     let mut keys = vec![
         choice(
             "decimal.handling.mode",
@@ -458,6 +462,7 @@ fn types(flavor: Flavor) -> Vec<Key> {
             "The same, for names with a type in place of the column.",
         ),
     ];
+
     if flavor == Flavor::Postgres {
         keys.extend([
             choice("hstore.handling.mode", &["json", "map"], "`hstore` as `json` text or as `map`."),

@@ -97,6 +97,7 @@ pub(super) fn apply(definition: ConfigDef, flavor: Flavor) -> ConfigDef {
         "snapshot.select.statement.overrides.*",
     ]);
     policy = policy.obey(["signal.consumer.*"]);
+
     let policy = if flavor == Flavor::Postgres {
         postgres(policy)
     } else {
@@ -104,6 +105,7 @@ pub(super) fn apply(definition: ConfigDef, flavor: Flavor) -> ConfigDef {
     };
     let definition = definition.with_policy(policy);
     let known = definition.policy();
+
     // All others with these prefixes are parameters for the driver, which the review judges.
     let parameters = Policy::new().obey(["database.*", "driver.*"]);
     definition
@@ -175,6 +177,7 @@ fn mysql(mut policy: Policy, flavor: Flavor) -> Policy {
             "`source.query` is always null for MariaDB",
         );
     }
+
     let zones = [
         "database.connectionTimeZone",
         "database.serverTimezone",
@@ -247,12 +250,14 @@ fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
         .iter()
         .filter(|(key, _)| key.starts_with(SIGNAL_CONSUMER));
     verdicts.extend(of_consumer.map(|(key, value)| consumer.judge(key, value)));
+
     let channels = settings.get(CHANNELS).map_or("", String::as_str);
     let has_channel = |name: &str| channels.split(',').any(|channel| channel.trim() == name);
     if has_channel("file") {
         let reason = "signals come only from a table or a topic; remove `file`";
         verdicts.push(Verdict::Refused(Refusal::new(CHANNELS, channels, reason)));
     }
+
     let has = |key: &str| {
         settings
             .get(key)
@@ -276,6 +281,7 @@ fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
         !has("heartbeat.interval.ms"),
         "`heartbeat.interval.ms` is 0",
     );
+
     let is_extended = settings
         .get("snapshot.locking.mode")
         .is_some_and(|mode| mode == "extended");
@@ -284,6 +290,7 @@ fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
         is_extended && flavor != Flavor::Postgres,
         "the lock ends when the snapshot has begun",
     );
+
     let differs = settings.get("topic.prefix") != settings.get("database.server.name");
     note(
         "database.server.name",

@@ -22,6 +22,7 @@ pub(crate) fn fit(value: View<'_>, column: &Column, zone: &Zone) -> Result<Cell,
             array_text(value, column, &|item, element| fit(item, element, zone))?.into(),
         ));
     }
+
     let cell = fit_untimed(value, column)?;
     match (&column.kind, &cell) {
         (Kind::Timestamp { zoned: false }, Cell::Local(_)) => Ok(cell),
@@ -59,6 +60,7 @@ pub(crate) fn fit_epoch(
     let micros =
         count.and_then(|count: i128| i64::try_from(count.div_euclid(per_microsecond.into())).ok());
     let micros = micros.ok_or_else(|| TypeMismatch::new(&value, &column.kind.to_string()))?;
+
     match column.kind {
         Kind::Timestamp { zoned } => Ok(timestamp(micros, zoned, zone)),
         _ => fit(
@@ -86,6 +88,7 @@ pub(crate) fn keep_digits(
     if dialect == Dialect::Postgres {
         return Ok(cell);
     }
+
     let text = number.to_plain_string();
     let (whole, places) = text.split_once('.').unwrap_or((&text, ""));
     let places = places.trim_end_matches('0');
@@ -97,6 +100,7 @@ pub(crate) fn keep_digits(
         let is_integer = places.is_empty() && whole.parse::<i64>().is_ok();
         is_integer || digits.trim_end_matches('0').len() <= 15
     };
+
     if is_kept {
         Ok(cell)
     } else {
@@ -158,6 +162,7 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
             time.unwrap_or(Cell::Integer(number))
         }
     };
+
     let within = |least: i64, most: i64| {
         let number = to_integer(&plain).filter(|number| (least..=most).contains(number));
         number.map(Cell::Integer).ok_or_else(mismatch)
@@ -302,6 +307,7 @@ fn to_json(value: View<'_>) -> String {
             .collect();
         format!("{{{}}}", entries.join(","))
     };
+
     let plain = match value.value {
         Value::Null => Json::Null,
         Value::Boolean(value) => Json::from(*value),

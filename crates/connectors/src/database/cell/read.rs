@@ -114,6 +114,7 @@ pub(crate) fn to_value(
                 .ok_or_else(|| mismatch(cell))?,
         });
     }
+
     let integer = |cell: &Cell| to_integer(cell).ok_or_else(|| mismatch(cell));
     Ok(match (schema.kind(), cell) {
         (_, Cell::Null) => Value::Null,

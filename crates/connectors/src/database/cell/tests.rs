@@ -60,6 +60,7 @@ fn local_times_become_instants() {
     );
     assert_eq!(parse_time("1970-01-01 00:00:01"), Some(Cell::Local(SECOND)));
     assert_eq!(parse_time("tomorrow"), None);
+
     let last = 253_402_300_799 * SECOND;
     assert_eq!(parse_time("9999-12-31 23:59:59"), Some(Cell::Local(last)));
     assert_eq!(
@@ -109,6 +110,7 @@ fn columns_hold_what_fits() {
         let found = found.map_or_else(|error| error.to_string(), |cell| format!("{cell:?}"));
         assert_eq!(found, expected, "{value:?} in {kind}");
     };
+
     let numeric = Kind::Numeric {
         precision: 10,
         scale: 2,
@@ -162,6 +164,7 @@ fn columns_hold_what_fits() {
         "1970-01-01 00:00:01".into(),
         "Local(1000000)",
     );
+
     let micros = "the value `1704067200123456` does not fit the type timestamp";
     check(timestamp.clone(), 1_704_067_200_123_456_i64.into(), micros);
     check(
@@ -229,6 +232,7 @@ fn numbers_count_what_their_schema_says() {
         );
         assert_eq!(cell.expect("it fits").to_string(), expected, "{name}");
     };
+
     let local = Kind::Timestamp { zoned: false };
     check(
         "Timestamp",
@@ -248,6 +252,7 @@ fn numbers_count_what_their_schema_says() {
         1_704_067_200_123_456_789,
         "2024-01-01 00:00:00.123456",
     );
+
     let zoned = Kind::Timestamp { zoned: true };
     check(
         "MicroTimestamp",
@@ -304,6 +309,7 @@ fn rows_become_values() {
         Granularity::parse("nanos_long"),
         1_000_001_000_i64.into(),
     );
+
     let iso = Granularity::parse("micros_iso_datetime_string");
     check(
         Cell::Local(1_000_001),
@@ -335,6 +341,7 @@ fn rows_become_values() {
         logical,
         Value::Time(3_600_000),
     );
+
     let mismatch = to_value(&Cell::Integer(300), &Schema::int8(), logical, &utc);
     assert_eq!(
         mismatch.map_err(|error| error.to_string()),

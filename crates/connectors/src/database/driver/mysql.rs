@@ -109,6 +109,7 @@ impl Server {
             .map_err(failed)?;
         let all = found.columns().unwrap_or_default();
         found.drop_result().await.map_err(failed)?;
+
         let numbered = all
             .iter()
             .find(|column| column.flags().contains(ColumnFlags::AUTO_INCREMENT_FLAG));
@@ -120,6 +121,7 @@ impl Server {
         let columns: Vec<Column> = all.iter().map(written_column).collect();
         let before = self.columns.insert(table.clone(), columns.clone());
         self.changes += u64::from(before.is_some_and(|before| before != columns));
+
         let instants = columns
             .iter()
             .zip(kinds(&all))
@@ -176,6 +178,7 @@ impl Server {
                 return Err(Error::changed(name));
             }
         }
+
         for write in writes {
             let sql = format!("{} /* {} */", write.sql, self.changes);
             for row in &write.parameters {

@@ -119,22 +119,26 @@ impl Server {
             UNION ALL SELECT 'unique', i.indexrelid, a.attname, a.attnum FROM pg_catalog.pg_index i JOIN pg_catalog.pg_attribute a \
             ON a.attrelid = i.indrelid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) WHERE i.indrelid = $1::regclass \
             AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL ORDER BY 1, 2, 4";
+
         let name = Quoting {
             dialect: Dialect::Postgres,
             always: true,
         }
         .table(table);
+
         // Without running it, this needs no right to read.
         self.session.parse(&format!("SELECT * FROM {name}"))?;
         self.session.describe()?;
         self.session
             .statement(FACTS, &[Cell::Text(name.as_str().into())])?;
+
         let mut results = self.session.run().await?;
         let facts = results.pop().unwrap_or_default();
         let all = results.pop().unwrap_or_default();
         let mut filled = HashSet::new();
         let mut generated = None;
         let mut keys = Vec::new();
+
         for row in &facts.rows {
             let [fact, index, column, _] = &cells(&facts.fields, row)?[..] else {
                 continue;
@@ -145,6 +149,7 @@ impl Server {
                 _ => keys.push(vec![index.clone(), column.clone()]),
             }
         }
+
         let columns = self
             .columns(&all.fields, |field| filled.contains(&field.name))
             .await?;
@@ -179,6 +184,7 @@ impl Server {
         self.session.parse(&statement.sql)?;
         self.session.describe()?;
         self.session.bind(PORTAL, &statement.parameters)?;
+
         let fields = self
             .session
             .run()
@@ -187,6 +193,7 @@ impl Server {
             .nth(1)
             .unwrap_or_default()
             .fields;
+
         // Only the columns of tables are known not to be null.
         let tables: Vec<String> = fields
             .iter()
@@ -207,6 +214,7 @@ impl Server {
                 ]
             })
         };
+
         let columns = self.columns(&fields, is_filled).await?;
         Ok((fields, columns))
     }
@@ -236,6 +244,7 @@ impl Server {
                     Event::Ready => break,
                 }
             }
+
             count = if started.elapsed() < QUICK_FETCH {
                 count * 2
             } else {
@@ -257,6 +266,7 @@ impl Server {
                 return Err(Error::changed(name));
             }
         }
+
         let mut parsed = "";
         for Write {
             sql,
@@ -274,6 +284,7 @@ impl Server {
                 }
                 continue;
             }
+
             let column = |(at, element): (usize, &_)| {
                 arrays::encode(*element, parameters.iter().map(move |row| &row[at]))
             };

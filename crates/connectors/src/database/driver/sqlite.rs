@@ -40,6 +40,7 @@ impl Connection {
             | OpenFlags::SQLITE_OPEN_URI
             | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
+
         let busy_timeout = address
             .parameter("busy_timeout")
             .unwrap_or("5000")
@@ -48,6 +49,7 @@ impl Connection {
                 class: ErrorClass::Statement,
                 message: "busy_timeout is not a number of milliseconds".to_owned(),
             })?;
+
         let pragmas = ["foreign_keys", "query_only"]
             .map(|name| address.flag(name).map(|is_on| (name, is_on)));
         let work = move || {
@@ -67,6 +69,7 @@ impl Connection {
                 queue.into_iter().for_each(|job: Job| job(&mut connection));
             }
         };
+
         let failed = |error| Error {
             class: ErrorClass::Unavailable,
             message: format!("no thread for SQLite: {error}"),
@@ -159,12 +162,14 @@ impl Database for Connection {
                     drop(rows);
                     self::columns(&statement, first.as_ref())
                 };
+
                 if let Some(begun) = begun.take() {
                     let _ = begun.send(Ok(found.clone()));
                 }
                 let mut rows =
                     statement.query(params_from_iter(parameters.iter().map(Parameter)))?;
                 let mut part = Part::default();
+
                 while let Some(row) = rows.next()? {
                     let cells = (0..found.len()).map(|index| Ok(plain(row.get_ref(index)?)));
                     if let Some(full) = part.add(cells.collect::<rusqlite::Result<_>>()?)
@@ -173,11 +178,13 @@ impl Database for Connection {
                         return Ok(());
                     }
                 }
+
                 if part.rows.is_empty() || sender.blocking_send(Ok(part.rows)).is_ok() {
                     let _ = sender.blocking_send(Ok(Vec::new()));
                 }
                 Ok(())
             };
+
             if let Err(error) = read().map_err(|error| explain(&error, &place)) {
                 match begun {
                     Some(begun) => drop(begun.send(Err(error))),
@@ -250,6 +257,7 @@ fn describe(
     if texts("SELECT name FROM pragma_table_info(?)", &table.name)?.is_empty() {
         return Ok(None);
     }
+
     let columns = columns(
         &connection.prepare(&format!("SELECT * FROM {quoted}"))?,
         None,
@@ -260,12 +268,14 @@ fn describe(
     )?;
     let mut unique = Vec::new();
     let whole = "SELECT name FROM pragma_index_list(?) WHERE \"unique\" = 1 AND partial = 0";
+
     for index in texts(whole, &table.name)? {
         unique.push(texts(
             "SELECT coalesce(name, '') FROM pragma_index_info(?)",
             &index,
         )?);
     }
+
     // A single INTEGER PRIMARY KEY is the number that SQLite gives to each row.
     let generated = match primary.as_slice() {
         [only] => columns
@@ -277,6 +287,7 @@ fn describe(
     if !primary.is_empty() {
         unique.push(primary);
     }
+
     Ok(Some(Table {
         columns,
         unique,
@@ -333,6 +344,7 @@ fn columns(statement: &rusqlite::Statement<'_>, first: Option<&Row>) -> Vec<Colu
             Some(Cell::Bytes(_)) => Kind::Bytes,
             _ => Kind::String,
         });
+
         // The number of a row is never null, though nobody declares it so.
         let number = column
             .decl_type()
@@ -356,6 +368,7 @@ fn kind(declared: &str) -> Kind {
         .trim_end_matches(')')
         .split(',')
         .map(|number| number.trim().parse().unwrap_or(0));
+
     match name.trim() {
         "BOOLEAN" | "BOOL" => Kind::Boolean,
         "TINYINT" => Kind::Int8,

@@ -62,6 +62,7 @@ impl Tls {
             };
             store.add_parsable_certificates(all);
         }
+
         let verifier = Verifier {
             verification,
             store,
@@ -97,6 +98,7 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     if CertificateFields::parse(&bytes).is_some() {
         return Ok(vec![bytes.into()]);
     }
+
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let found: Vec<_> = CertificateDer::pem_slice_iter(text)
         .collect::<Result<_, _>>()
@@ -180,6 +182,7 @@ impl ServerCertVerifier for Verifier {
                 self.algorithms.all,
             )?;
         }
+
         if self.verification == Verification::Host && !has_common_name(&certificate, &name.to_str())
         {
             verify_server_name(

@@ -86,6 +86,7 @@ impl<'a> Reader<'a> {
                 known
             });
         }
+
         let index = self.push(Node::Null);
         let namespace = inner_namespace(schema, namespace);
         if let ("record" | "error" | "enum" | "fixed", Some(name)) =
@@ -96,6 +97,7 @@ impl<'a> Reader<'a> {
                 (index, schema, namespace.to_owned()),
             );
         }
+
         self.open.push(index);
         // Also with options, since it may define types that others use.
         let node = self.node(schema, namespace)?;
@@ -170,12 +172,14 @@ impl<'a> Reader<'a> {
         if let [first @ ("options" | "iteration"), second, ..] = sources[..] {
             return Err(format!("`{first}` and `{second}` exclude each other"));
         }
+
         for name in names.filter(|name| !is_obeyed(name, schema)) {
             tracing::warn!(
                 "`{name}` in `{PROPERTIES}` of the field `{}` has no effect on its type",
                 self.path.join(".")
             );
         }
+
         let options = match &properties["options"] {
             Json::Null => return Ok(None),
             Json::Array(options) => options.clone(),
@@ -195,6 +199,7 @@ impl<'a> Reader<'a> {
                 }
             },
         };
+
         let encode = |option: &Json| {
             let mut bytes = Vec::new();
             let encoded = self
@@ -208,6 +213,7 @@ impl<'a> Reader<'a> {
                 )
             })
         };
+
         match options.iter().map(encode).collect::<Result<Vec<_>>>()? {
             options if options.is_empty() => Err("`options` is empty".to_owned()),
             options => Ok(Some(Node::Options(options))),
@@ -231,6 +237,7 @@ impl<'a> Reader<'a> {
             (depth < MAX_DEPTH && out.len() < MAX_RECORD_SIZE)
                 .then(|| self.encode(value, (schema, namespace), depth + 1, out))?
         };
+
         match type_name(schema) {
             "null" => value.as_null()?,
             "boolean" => out.push(value.as_bool()?.into()),
@@ -315,12 +322,14 @@ fn scalar(schema: &Json) -> Result<Node> {
     if let Some(steps) = properties.get("iteration") {
         return iteration(type_, steps, properties).map(Node::Iteration);
     }
+
     let size = schema["size"]
         .as_u64()
         .and_then(|size| usize::try_from(size).ok());
     if size.is_some_and(|size| size > MAX_RECORD_SIZE) {
         return Err(format!("`size` must be at most {MAX_RECORD_SIZE}"));
     }
+
     let range = &properties["range"];
     let logical = schema["logicalType"].as_str().unwrap_or_default();
     Ok(match (type_, logical) {
@@ -432,10 +441,12 @@ fn steps<T: Copy + PartialOrd + From<i8>>(
             1
         })
     });
+
     let restart = restart.unwrap_or(if step > zero { all.end } else { all.start });
     if step == zero || restart == start || (restart > start) != (step > zero) {
         return Err("`step` of `iteration` must lead from `start` to `restart`".to_owned());
     }
+
     Ok(Steps {
         start,
         restart,

@@ -39,11 +39,13 @@ impl Pattern {
                     .trim_start_matches("error: ")
             )
         })?;
+
         let min = hir.properties().minimum_len();
         let max = hir.properties().maximum_len();
         if min.is_none_or(|min| min > MAX_STEPS / 4) {
             return Err("`regex` matches no text, or only very long ones".to_owned());
         }
+
         Ok(Self {
             root: Part::of(&hir),
             has_one_length: min == max,
@@ -62,6 +64,7 @@ impl Pattern {
             text
         };
         let mut best = attempt();
+
         for _ in 1..ATTEMPTS {
             if self.has_one_length || distance(&best) == 0 {
                 break;

@@ -106,6 +106,7 @@ fn values_are_all_those_that_the_annotations_allow() {
             .collect();
         assert_eq!(Vec::from_iter(found).join(" "), expected);
     }
+
     let digits = values(&annotated(r#""string""#, r#""regex":"\\d{3}""#), 20).concat();
     assert!(
         digits.len() == 60 && digits.bytes().all(|byte| byte.is_ascii_digit()),
@@ -178,10 +179,12 @@ fn wrong_annotations_name_their_field() {
             "{error}"
         );
     }
+
     assert_eq!(
         RandomAvro::new(r#""int""#).err().unwrap(),
         "the schema must be a record"
     );
+
     let endless = generator(r#""R""#).and_then(|mut it| it.record(&mut StdRng::seed_from_u64(1)));
     assert!(endless.unwrap_err().contains("levels"));
 }

@@ -29,6 +29,7 @@ fn read(reader: &mut Reader<'_>, depth: usize) -> Result<Value> {
             "the response has more than {MAX_DEPTH} levels"
         )));
     }
+
     let mut first = true;
     Ok(match reader.token().map_err(invalid)? {
         Token::Null => Value::Null,
@@ -64,6 +65,7 @@ fn number(text: &str) -> Result<Value> {
                     .parse::<Decimal>()
                     .is_ok_and(|it| exact.compare(&it).is_eq())
     };
+
     let float = text
         .parse::<f64>()
         .ok()
@@ -159,6 +161,7 @@ fn schema_of(values: &[&Value]) -> Option<Schema> {
     if !values.windows(2).all(|pair| is_alike(pair[0], pair[1])) {
         return None;
     }
+
     let schema = match values.first() {
         Some(Value::Boolean(_)) => Schema::boolean(),
         Some(Value::Int64(_)) => Schema::int64(),
@@ -239,6 +242,7 @@ mod tests {
                 .for_each(|schema| schema.validate(&data.value).unwrap());
             assert_eq!(data.to_string(), expected);
         }
+
         for text in ["<html>", "{} {}", &"[".repeat(100_000)] {
             assert!(parse(text.as_bytes()).is_err());
         }

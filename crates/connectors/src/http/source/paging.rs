@@ -97,6 +97,7 @@ impl Paging {
                 format!("is `{text}`, but must be a JSON Pointer, such as `/result/items`"),
             )),
         };
+
         let optional = |key: &str| {
             if matches!(config.string(key), "" | "/") {
                 Ok(String::new())
@@ -104,6 +105,7 @@ impl Paging {
                 pointer(key)
             }
         };
+
         let mode = match config.lowercase("http.offset.mode").as_str() {
             "cursor_pagination" => Mode::Cursor(optional("http.next.page.json.pointer")?),
             "page_number" if !has_offset => {
@@ -114,6 +116,7 @@ impl Paging {
             "chaining" => Mode::Chain(pointer("http.offset.json.pointer")?),
             _ => Mode::Count,
         };
+
         let initial = config.string("http.initial.offset").to_owned();
         if matches!(mode, Mode::Count | Mode::PageNumber) && initial.parse::<i64>().is_err() {
             let text = format!(
@@ -121,6 +124,7 @@ impl Paging {
             );
             return Err(refusal("http.initial.offset", text));
         }
+
         let data_pointer = optional("http.response.data.json.pointer")?;
         Ok(Self {
             mode,
@@ -178,6 +182,7 @@ impl Paging {
             ),
             _ => (None, false),
         };
+
         let missing = |key: &str, pointer: &str| {
             refusal(key, format!("is `{pointer}`, which a record does not have"))
         };
@@ -192,6 +197,7 @@ impl Paging {
                         .ok_or_else(|| missing("http.offset.json.pointer", pointer))?,
                 );
             }
+
             // A record with a new offset is a new version.
             checksums.push(
                 checksum(id)
@@ -201,6 +207,7 @@ impl Paging {
                         .rotate_left(1),
             );
         }
+
         Ok(Page {
             items,
             checksums,
@@ -277,6 +284,7 @@ impl Paging {
             });
             end.page_size = count.max(from.page_size);
             end.seen.clone_from(&page.checksums);
+
             match self.mode {
                 Mode::Count => {
                     (end.offset, end.seen) =
@@ -299,8 +307,10 @@ impl Paging {
                 }
             }
         }
+
         let items = unseen(page.items, &page.checksums, &from.seen);
         let continues = page.next.is_some() && !items.is_empty();
+
         // A pointer that has never found a record must not lead past all pages.
         if let Some(next) = page
             .next
@@ -308,6 +318,7 @@ impl Paging {
         {
             (end.offset, end.seen) = (next, Vec::new());
         }
+
         let has_more = notice.is_none() && (continues || count > 0 && end.offset != from.offset);
         Ok(Batch {
             items,
@@ -332,21 +343,25 @@ fn follow_chain(
     {
         return (None, Some(UNORDERED));
     }
+
     let may_be_full = offsets.len() >= end.page_size;
     let previous = offsets.iter().rfind(|offset| *offset != last);
     let has_ties = is_time(last) || offsets.windows(2).any(|pair| pair[0] == pair[1]);
+
     // More records can have the last offset, and a service that begins behind it would skip them.
     if let Some(previous) =
         previous.filter(|previous| may_be_full && has_ties && **previous != from)
     {
         end.offset.clone_from(previous);
     }
+
     end.seen.drain(
         ..offsets
             .iter()
             .position(|offset| *offset == end.offset)
             .unwrap_or(0),
     );
+
     let doubt = (may_be_full && previous.is_none()).then_some(ONE_OFFSET);
     if *last == from {
         (doubt, None)

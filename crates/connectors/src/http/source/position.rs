@@ -45,6 +45,7 @@ impl Position {
                 ("page_size", self.page_size.into()),
             ]));
         }
+
         if !self.seen.is_empty() {
             let newest = self.seen.iter().rev().take(MAX_STORED_CHECKSUMS).rev();
             let texts: Vec<_> = newest.map(|checksum| format!("{checksum:x}")).collect();
@@ -71,6 +72,7 @@ impl Position {
                 checksum: checksum(text("last_checksum")?)?,
             })
         };
+
         let seen = text("seen")
             .unwrap_or_default()
             .split(' ')

@@ -36,6 +36,7 @@ impl Service {
             || url.to_owned(),
             |prefix| joined(prefix, config.string("http.initial.offset")),
         );
+
         if config.boolean("https.ssl.enabled") && !url.to_ascii_lowercase().starts_with("https://")
         {
             return Err(refusal(
@@ -43,6 +44,7 @@ impl Service {
                 "is true, but the URL does not begin with https://",
             ));
         }
+
         let target = Target::parse("url", &url)?;
         let mut path = if link_prefix.is_some() {
             String::new()
@@ -52,6 +54,7 @@ impl Service {
         let parameters = config
             .string("http.request.parameters")
             .split(config.string("http.request.parameters.separator"));
+
         for parameter in parameters
             .map(str::trim)
             .filter(|parameter| !parameter.is_empty())
@@ -59,6 +62,7 @@ impl Service {
             path.push(if path.contains('?') { '&' } else { '?' });
             path += &parameter.replace('&', "%26").replace('#', "%23");
         }
+
         if config.non_empty_secret("bearer.token").is_some()
             && !choice::is(config, "auth.type", "BEARER")
         {
@@ -67,6 +71,7 @@ impl Service {
                 "is set, but auth.type is not BEARER",
             ));
         }
+
         let keys = ["http.request.headers", "http.request.sensitive.headers"];
         let method = [Method::POST, Method::PUT]
             .into_iter()
@@ -112,6 +117,7 @@ impl Service {
                 .replace(ENTITY, &escaped(entity))
                 .replace(OFFSET, &escaped(offset));
             let mut may_renew = true;
+
             loop {
                 let mut request = self
                     .client
@@ -126,6 +132,7 @@ impl Service {
                 if let Some(authorization) = self.login.authorization(&self.client).await? {
                     request = request.header("Authorization", &authorization);
                 }
+
                 let response = request.send().await.map_err(|error| match error.kind() {
                     ErrorKind::TooLarge => refusal(
                         "mainstem.response.max.bytes",
@@ -136,6 +143,7 @@ impl Service {
                     ),
                     _ => service::failure("the service", &error),
                 });
+
                 let response = service::unless_outage("the service", response?)?;
                 if response.status != StatusCode::UNAUTHORIZED || !may_renew || !self.login.renew()
                 {
@@ -154,6 +162,7 @@ impl Service {
             .path
             .replace(ENTITY, &entity)
             .replace(OFFSET, &percent_encode(offset));
+
         if let Some(prefix) = &self.link_prefix {
             let mut link = self.path_of(&joined(prefix, offset).replace(ENTITY, &entity))?;
             for parameter in path.get(1..).unwrap_or_default().split_terminator('&') {
@@ -167,6 +176,7 @@ impl Service {
             }
             return Ok(link);
         }
+
         match offset
             .chars()
             .next()

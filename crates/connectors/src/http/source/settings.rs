@@ -66,6 +66,7 @@ pub(in crate::http) fn definition() -> ConfigDef {
             .filter(|key| key.name != "oauth2.client.auth.mode")
             .cloned(),
     );
+
     let policy = Policy::new()
         .obey(["https.*"])
         .without_effect(

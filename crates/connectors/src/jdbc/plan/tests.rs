@@ -110,6 +110,7 @@ fn key_modes() {
         Value::Null,
         r#"InsertOnce ["__connect_topic", "__connect_partition", "__connect_offset"] ["id", "Name"] users 2 40 1 Ada"#,
     );
+
     let upsert = Rules {
         insert_mode: InsertMode::Upsert,
         key_fields: names(&["id"]),
@@ -178,6 +179,7 @@ fn tombstones_delete_rows() {
         plan(&rules, &record(5.into(), Value::Null)),
         r#"Delete ["id"] [] 5"#
     );
+
     let kept = plan(
         &Rules {
             delete: false,
@@ -201,6 +203,7 @@ fn what_does_not_fit_is_named() {
         Value::map([("age", 1), ("size", 2)]),
         "table `users` has no column for `age`, `size`",
     );
+
     let plain = Rules {
         plain_column: Some("name".to_owned()),
         ..rules()
@@ -235,6 +238,7 @@ fn topics_name_tables() {
     check("kafka_${topic}", true, "kafka_shop_users_1");
     check("audit.all", false, "audit.all");
     check("`${topic}`", true, "shop_users_1");
+
     let parts = |dialect, format: &str, topic: &str| {
         let rules = Rules {
             dialect,
@@ -312,6 +316,7 @@ fn neighbours_are_written_together() {
         others: Vec::new(),
         has_other_key: false,
     };
+
     let mut groups = Vec::new();
     let changes = [
         (Some(Change::Upsert), 1),
@@ -320,6 +325,7 @@ fn neighbours_are_written_together() {
         (Some(Change::Delete), 1),
         (Some(Change::Upsert), 1),
     ];
+
     for ((change, id), value) in changes.into_iter().zip(0..) {
         append(
             &mut groups,
@@ -327,11 +333,13 @@ fn neighbours_are_written_together() {
             vec![Cell::Integer(id), Cell::Integer(value)],
         );
     }
+
     assert_eq!(
         groups.iter().map(Group::runs).collect::<Vec<_>>(),
         [vec![2, 1], vec![1], vec![1]]
     );
     groups.iter_mut().for_each(Group::keep_last);
+
     let values: Vec<Vec<&Cell>> = groups
         .iter()
         .map(|group| group.rows.iter().map(|row| &row[1]).collect())

@@ -84,6 +84,7 @@ pub(crate) fn source_definition() -> ConfigDef {
         .importance(Low)
         .one_of_any_case(NumericMapping::NAMES),
     ];
+
     let mode = vec![
         text("mode", "", "How new rows are found. `bulk` copies whole tables each time. `incrementing` finds new rows by a column that only \
              grows. `timestamp` finds new and changed rows by the time of their last change. `timestamp+incrementing` uses both, \
@@ -124,6 +125,7 @@ pub(crate) fn source_definition() -> ConfigDef {
         .importance(Low)
         .one_of_any_case(Granularity::NAMES),
     ];
+
     let connector = vec![
         Key::new("topic.prefix", Type::String)
             .importance(High)
@@ -140,6 +142,7 @@ pub(crate) fn source_definition() -> ConfigDef {
              the same for SQLite, which has one writer. A negative number also lets in rows whose time is so far in the future.")
             .optional(),
     ];
+
     let others = accepted(&[
         "max.buffer.size",
         "poll.linger.ms",
@@ -148,6 +151,7 @@ pub(crate) fn source_definition() -> ConfigDef {
         "transaction.isolation.mode",
         "date.calendar.system",
     ]);
+
     let database = access_keys().into_iter().chain(database).collect();
     let policy = Policy::new()
         .without_effect(
@@ -167,6 +171,7 @@ pub(crate) fn source_definition() -> ConfigDef {
             &["DEFAULT", "READ_COMMITTED", "REPEATABLE_READ"],
             "each query reads committed rows; use DEFAULT, READ_COMMITTED or REPEATABLE_READ",
         );
+
     let definition = ConfigDef::new()
         .define_group("Database", database)
         .define_group("Mode", mode)
@@ -203,6 +208,7 @@ pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
     else {
         return Vec::new();
     };
+
     let in_url = address.parameters.iter().map(|(name, value)| {
         // What looks like an unknown parameter can be the rest of a password with `&`.
         let is_shown =
@@ -221,6 +227,7 @@ pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
             )),
         }
     });
+
     let as_settings = driver_settings(settings).map(|(name, value)| {
         parameters::judge_setting(
             address.dialect,
@@ -259,6 +266,7 @@ pub(super) fn sink_keys() -> ConfigDef {
             "Deletes the row of a record without a value. Needs pk.mode=record_key.",
         ),
     ];
+
     let mapping = vec![
         text(
             "table.name.format",
@@ -310,6 +318,7 @@ pub(super) fn sink_keys() -> ConfigDef {
             "`UTC` writes a date as it is. `DB_TIMEZONE`, which can shift it by a day, is refused unless db.timezone is UTC.",
         ),
     ];
+
     let tables = vec![
         flag(
             "auto.create",
@@ -318,6 +327,7 @@ pub(super) fn sink_keys() -> ConfigDef {
         ),
         flag("auto.evolve", false, "Adds columns that are missing."),
     ];
+
     let retries =
         vec![
         int(
@@ -328,6 +338,7 @@ pub(super) fn sink_keys() -> ConfigDef {
         .at_least(0),
         int("retry.backoff.ms", 3000, "Backoff before a batch is retried.").at_least(0),
     ];
+
     let others = accepted(&[
         "date.calendar.system",
         "mssql.use.merge.holdlock",
@@ -349,6 +360,7 @@ pub(super) fn sink_keys() -> ConfigDef {
             &["false"],
             "errors can show the value that does not fit; remove it",
         );
+
     let definition = ConfigDef::new()
         .define_group("Connection", access_keys())
         .define_group("Writes", writes)

@@ -39,6 +39,7 @@ impl Sink {
             let message = "must say what identifies a row for this insert.mode: record_key, record_value or kafka";
             return Err(Finding::new("pk.mode", message));
         }
+
         let delete = config.boolean("delete.enabled");
         if delete && key_mode != KeyMode::RecordKey {
             return Err(Finding::new(
@@ -46,6 +47,7 @@ impl Sink {
                 "must be record_key when delete.enabled=true",
             ));
         }
+
         let key_fields = config.list("pk.fields").to_vec();
         if key_mode == KeyMode::Kafka && !matches!(key_fields.len(), 0 | 3) {
             return Err(Finding::new(
@@ -53,12 +55,14 @@ impl Sink {
                 "must name three columns for pk.mode=kafka: topic, partition, offset",
             ));
         }
+
         if config.lowercase("date.timezone") == "db_timezone" && !access.zone.is_utc() {
             return Err(Finding::new(
                 "date.timezone",
                 "must be UTC, because dates are not shifted into db.timezone",
             ));
         }
+
         Ok(Self {
             rules: Arc::new(Rules {
                 dialect: access.address.dialect,

@@ -116,6 +116,7 @@ impl Columns {
                 Ok((pattern(table.trim())?, names))
             }
         };
+
         let names = names
             .iter()
             .filter(|name| !name.is_empty())
@@ -142,11 +143,13 @@ impl Source {
                 return Err(Finding::new("mode", message));
             }
         };
+
         let is_renamed = config.settings().contains_key("transforms");
         if !is_renamed && !is_legal_in_topics(config.string("topic.prefix")) {
             let message = "can only have letters, digits, `.`, `_` and `-`, as it becomes the name of a topic";
             return Err(Finding::new("topic.prefix", message));
         }
+
         let masked = config
             .password("query.masked")
             .map(|query| query.reveal().to_owned());
@@ -154,24 +157,28 @@ impl Source {
             .or(masked)
             .filter(|query| !query.trim().is_empty());
         let selection = selection(config)?;
+
         if query.is_some() && !(selection.whitelist.is_empty() && selection.include.is_empty()) {
             return Err(Finding::new(
                 "query",
                 "cannot be used together with a list of tables; leave one of the two out",
             ));
         }
+
         let columns = |mapping: &str, names: Vec<String>| {
             Columns::parse(&names, config.list(mapping))
                 .map_err(|reason| Finding::new(mapping, reason))
         };
         let timestamps = config.list("timestamp.column.name").to_vec();
         let timestamps = columns("timestamp.columns.mapping", timestamps)?;
+
         if mode.has_timestamp() && timestamps.names.is_empty() && timestamps.by_table.is_empty() {
             return Err(Finding::new(
                 "timestamp.column.name",
                 "names no column, and this mode needs one",
             ));
         }
+
         let incrementing = optional(config, "incrementing.column.name")
             .into_iter()
             .collect();
@@ -182,6 +189,7 @@ impl Source {
                 "names no column, and a query needs one in this mode",
             ));
         }
+
         let numeric = match (
             config.optional_string("numeric.mapping"),
             config.boolean("numeric.precision.mapping"),
@@ -190,6 +198,7 @@ impl Source {
             (None, true) => NumericMapping::PrecisionOnly,
             (None, false) => NumericMapping::None,
         };
+
         let delay = config.optional_int("timestamp.delay.interval.ms");
         let ahead = delay.map_or(0, |millis| {
             millis.min(0).saturating_neg().saturating_mul(1000)
@@ -278,6 +287,7 @@ fn selection(config: &Config) -> Result<Selection, Finding> {
         include: patterns("table.include.list")?,
         exclude: patterns("table.exclude.list")?,
     };
+
     if !selection.whitelist.is_empty() && !selection.blacklist.is_empty() {
         return Err(Finding::new(
             "table.blacklist",

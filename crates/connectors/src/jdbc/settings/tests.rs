@@ -114,6 +114,7 @@ fn columns_are_chosen_by_table() {
         ),
         ("incrementing.column.mapping", ".*:id"),
     ]);
+
     let source = source.expect("the settings fit");
     let order = |name: &str| {
         source
@@ -149,6 +150,7 @@ fn rows_are_held_back_where_transactions_are_not_seen() {
         0
     );
     assert_eq!(delay("jdbc:postgresql:shop", "incrementing", &[]), 0);
+
     let shifted = [
         ("mode", "timestamp"),
         ("timestamp.column.name", "t"),

@@ -50,6 +50,7 @@ impl Vendor {
             });
             review_parameters(&others)
         };
+
         match self {
             Self::Confluent => sink_definition(),
             Self::Debezium => debezium_definition()
@@ -72,6 +73,7 @@ impl Vendor {
                     .and_modify(|mode| *mode = mode.to_lowercase().replace("multi", "insert"));
             }
         }
+
         let mut sink = Sink::new(&sink_definition().parse(&settings)?)?;
         let rules = Arc::make_mut(&mut sink.rules);
         if self == Self::Debezium {
@@ -118,6 +120,7 @@ fn translate_debezium(config: &Config, settings: &mut Settings) {
             settings.insert(confluent.to_owned(), value);
         }
     }
+
     set_quoting(settings, config.boolean("quote.identifiers"));
     let evolves = config.string("schema.evolution") == "basic";
     for (key, value) in [

@@ -45,6 +45,7 @@ impl Clock {
                 return Ok(self.of(jiff::Timestamp::now().as_microsecond(), None, zone));
             }
         };
+
         let times = times(database, sql, Vec::new()).await?;
         let utc = times
             .first()

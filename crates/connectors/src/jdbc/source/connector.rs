@@ -64,6 +64,7 @@ async fn find_tables(
                 .as_ref()
                 .is_none_or(|pattern| like(pattern, part.as_deref().unwrap_or_default()))
         };
+
         // Tables of other databases on the server count only if somebody asks for them.
         let home = &settings.access.address.database;
         let elsewhere = settings.access.address.dialect == Dialect::Mysql
@@ -81,6 +82,7 @@ async fn find_tables(
                 .selection
                 .contains(settings.access.address.dialect, table)?)
     };
+
     let mut found = Vec::new();
     let mut others = Vec::new();
     for table in all {
@@ -116,6 +118,7 @@ impl Connector for SourceConnector {
                     tables
                 }
             };
+
             if let Some(reason) = topic_collision(&tables) {
                 return Err(Error::new(reason));
             }
@@ -124,6 +127,7 @@ impl Connector for SourceConnector {
                     "no table fits the settings of this source, so it has no tasks until one is created"
                 );
             }
+
             for Finding { key, message } in self.absent.iter().map(MissingTable::finding) {
                 tracing::warn!("{key}: {message}");
             }
@@ -139,6 +143,7 @@ impl Connector for SourceConnector {
                 let awaited: Vec<_> = self.absent.iter().map(MissingTable::awaited).collect();
                 first.insert("tables.awaited".to_owned(), awaited.join("; "));
             }
+
             self.tables = Some(tables);
             Ok(tasks)
         })
@@ -198,6 +203,7 @@ async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
             .into_iter()
             .collect());
     }
+
     let (tables, others) = find_tables(settings, &mut *database).await?;
     let mut findings: Vec<Finding> = topic_collision(&tables)
         .map(|reason| Finding::new("table.whitelist", reason))
@@ -208,6 +214,7 @@ async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
             .iter()
             .map(MissingTable::finding),
     );
+
     for table in tables
         .iter()
         .filter(|table| !settings.may_be_topic(&table.name))
@@ -217,6 +224,7 @@ async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
         );
         findings.push(Finding::new("table.whitelist", message));
     }
+
     for table in tables.iter().filter(|_| settings.mode != Mode::Bulk) {
         let about = database.describe(table).await?.unwrap_or_default();
         let order = settings.order(Some(table))?;

@@ -68,12 +68,14 @@ impl History {
             return self.read_epoch(database, select).await.map(|()| None);
         };
         let earlier = self.witness.filter(|witness| witness.position == position);
+
         // The id must be the same for the task that starts from the stored offset.
         let stored = earlier.filter(|_| self.is_stored).unwrap_or_default();
         let id = format!(
             "{}:{position}:{}:{}",
             self.name, stored.epoch, stored.values[0]
         );
+
         if self
             .accepted
             .as_ref()
@@ -82,6 +84,7 @@ impl History {
             (*last, self.witness, self.accepted) = (None, None, Some(AcceptedLosses::default()));
             return self.read_epoch(database, select).await.map(|()| None);
         }
+
         let Some(found) = self.read_if_due(database, select, position).await? else {
             return Ok(None);
         };
@@ -94,6 +97,7 @@ impl History {
         if verdict == Verdict::Shortened {
             verdict = witness.compare_counter(read_counter(database, select).await?);
         }
+
         let name = &self.name;
         if verdict == Verdict::Replaced && self.accepted.is_some() {
             let message = format!(
@@ -101,11 +105,13 @@ impl History {
             );
             return Err(Stop::Failure(connect_api::Error::loss(&id, message)));
         }
+
         if verdict != Verdict::Continuous {
             self.warn(format!(
                 "rows of {name} up to its offset have changed, which mode=incrementing does not send; if the table was restored or emptied, reset the offset"
             ));
         }
+
         Ok(
             (self.witness.replace(witness) != Some(witness) && self.is_stored)
                 .then(|| offset(witness)),
@@ -157,6 +163,7 @@ impl History {
             }
             self.paused_until = None;
         }
+
         let found = read_rows(database, select, position).await;
         let duration = began.elapsed();
         let may_fail = duration >= SLOW_COMPARISON || matches!(select.rows, Rows::Query(_));
@@ -165,6 +172,7 @@ impl History {
         {
             return Err(error.clone().into());
         }
+
         self.read_epoch(database, select).await?;
         self.paused_until = (duration >= SLOW_COMPARISON).then(|| began + duration * PAUSE_FACTOR);
         if let Err(error) = &found {
@@ -173,6 +181,7 @@ impl History {
                 self.name
             ));
         }
+
         Ok(found.ok().map(|found| Witness {
             epoch: self.epoch.unwrap_or(0),
             ..found
@@ -216,12 +225,14 @@ async fn read_rows(
     while let Some(row) = stream.next().await? {
         rows.push(row);
     }
+
     let index = select
         .order
         .incrementing
         .as_ref()
         .and_then(|name| column_index(&stream.columns, name));
     let [number, previous] = [0, 1].map(|row: usize| number_of(rows.get(row)?.get(index?)?));
+
     // A join can give several rows the same number, and they come in any order.
     let is_ambiguous = number.is_some() && number == previous;
     Ok(Witness {

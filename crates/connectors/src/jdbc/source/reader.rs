@@ -112,6 +112,7 @@ impl Reader {
                 vec![position::partition_of_query()],
             ),
         };
+
         let (partition, begin) = position::find(partitions, stored);
         // With a timestamp, new rows come behind the position also after a restore.
         let accepted = settings.fails_on_restore.then(|| accepted.clone());
@@ -195,6 +196,7 @@ impl Reader {
         if before.as_ref().is_none_or(|before| before.reason != reason) {
             tracing::error!("{} cannot be read: {reason}", self.name);
         }
+
         let failures = before.map_or(0, |before| before.failures);
         let backoff = settings.access.backoff;
         self.due = Instant::now()
@@ -206,6 +208,7 @@ impl Reader {
             is_permanent,
             failures: failures.saturating_add(1),
         });
+
         // Its columns may have changed.
         self.select = None;
         self.abandon();
@@ -224,6 +227,7 @@ impl Reader {
             self.finish(settings);
             return Err(Stop::Later);
         };
+
         if let Some(history) = &mut self.history
             && let Some(offset) = history
                 .check(database, &select, &mut self.last.incrementing)
@@ -231,6 +235,7 @@ impl Reader {
         {
             self.pending_offset = Some(offset);
         }
+
         let statement = match settings.mode {
             Mode::Bulk => select.all(),
             _ => {
@@ -241,6 +246,7 @@ impl Reader {
                 select.next(&self.last, newest)
             }
         };
+
         let stream = database.read(&statement).await?;
         self.stream = Some(self.open_query(stream, settings)?);
         Ok(())
@@ -265,12 +271,14 @@ impl Reader {
                     tracing::warn!("{} is gone", self.name);
                     return Ok(None);
                 };
+
                 let order = settings.order(Some(table))?.resolve(
                     settings.mode.has_incrementing(),
                     &about,
                     settings.validate_non_null,
                 );
                 let order = order.map_err(|reason| Stop::Unreadable(format!("it {reason}")))?;
+
                 if settings.mode == Mode::Incrementing && order.incrementing == about.generated {
                     let table = settings.access.quoting.table(table);
                     if let (Dialect::Postgres, Some(column)) =
@@ -283,6 +291,7 @@ impl Reader {
                 order
             }
         };
+
         let select = select(settings, self.rows.clone(), order);
         if let Some(position) = self.begin {
             self.last.incrementing = position.incrementing.map(Cell::Integer);
@@ -314,6 +323,7 @@ impl Reader {
         let zone = &settings.access.zone;
         let mut empty = database.read(&select.columns()).await?;
         empty.next().await?;
+
         let is_zoned = |name: &String| {
             let is_it = |column: &Column| {
                 column.name.eq_ignore_ascii_case(name)
@@ -328,6 +338,7 @@ impl Reader {
         };
         self.marks_session_time =
             self.clock == Clock::Session && clock::is_session_behind(database, zone).await?;
+
         let stored = self.begin.unwrap_or_default();
         Ok(match (stored.timestamp, settings.timestamp_initial) {
             (Some(time), _) if self.clock == Clock::Session && !stored.is_session_time => {
@@ -364,6 +375,7 @@ impl Reader {
             self.ahead = None;
             return Ok((newest, settings.delay));
         };
+
         // After a row from the future, all others would seem to be old. It has to wait for its time, or for the end of its day.
         let now = self
             .clock
@@ -375,12 +387,14 @@ impl Reader {
         if let (Some(awaited), None) = (&awaited, &self.ahead) {
             tracing::warn!("rows wait for {awaited}");
         }
+
         self.ahead = awaited;
         if instant > limit {
             newest = one(database
                 .query(&select.newest(&self.last, Some(newest.alike(limit, zone))))
                 .await?);
         }
+
         let rest = newest
             .instant(zone)
             .map_or(Duration::ZERO, |at| rest_of_unit(at, now.earliest));
@@ -403,15 +417,18 @@ impl Reader {
             self.finish(settings);
             return Err(Stop::Later);
         }
+
         let mut open = Transactions::default();
         if settings.waits_for_others {
             open = transactions(database.query(&self.writers.statement()).await?);
         }
+
         let now = Instant::now();
         if let Some((newest, delay)) = found {
             self.gate.look(now, newest, open.clone(), delay);
             self.held = None;
         }
+
         let next = self.gate.next(now, &open);
         if let Some((time, transactions)) = self
             .gate
@@ -428,6 +445,7 @@ impl Reader {
                 time.as_secs()
             );
         }
+
         match next {
             Next::Read(newest) => {
                 self.held = None;
@@ -449,6 +467,7 @@ impl Reader {
                 .iter_mut()
                 .for_each(|column| column.optional = true);
         }
+
         let known = self
             .schema
             .as_ref()
@@ -470,6 +489,7 @@ impl Reader {
                 schema
             }
         };
+
         let find = |name: &String| {
             column_index(&stream.columns, name)
                 .ok_or_else(|| Stop::Unreadable(format!("it has no column `{name}`")))
@@ -566,6 +586,7 @@ impl Reader {
                 .filter_map(|&index| row.get(index));
             cells.find(|cell| **cell != Cell::Null).cloned()
         };
+
         let number = reading
             .incrementing
             .and_then(|index| row.get(index))
@@ -585,12 +606,14 @@ impl Reader {
                 failed("incrementing.column.name needs a column of 64-bit integers".to_owned())
             })?);
         }
+
         let timestamp = time(row);
         if let Some(time) = &timestamp {
             let instant = time.instant(&settings.access.zone);
             position.timestamp =
                 Some(instant.ok_or_else(|| failed(format!("`{time}` is not a time")))?);
         }
+
         // Rows with the same time and number belong together, as those of a join: after a restart, all of them come again.
         let complete = reading.held.as_ref().is_none_or(|next| {
             reading.incrementing.and_then(|index| next.get(index)) != number.as_ref()
@@ -614,6 +637,7 @@ impl Reader {
                 ))
             }
         };
+
         if has_position && complete {
             self.last = Last {
                 timestamp,

@@ -51,6 +51,7 @@ impl Comparison {
             let (Some(copy), Some(position)) = (target.get(&remote), positions.get(at)) else {
                 continue;
             };
+
             if runs.translate(log.end).is_some_and(|end| copy.end < end) {
                 report.add(
                     Severity::Conflict,
@@ -63,6 +64,7 @@ impl Comparison {
                 doubtful.push((at, remote, runs, position.next));
             }
         }
+
         let originals = self.source.first_records(&starts[0]).await?;
         let copies = self.target.first_records(&starts[1]).await?;
         for (at, remote, runs, next) in doubtful {
@@ -74,6 +76,7 @@ impl Comparison {
                 first: copies.get(&remote),
                 is_verbatim: true,
             };
+
             let Some(first) = originals.get(at).filter(|first| copy.lacks(first)) else {
                 continue;
             };
@@ -81,6 +84,7 @@ impl Comparison {
             copy.is_verbatim = self.topics.policy.is_move
                 && !self.config.settings().contains_key("transforms")
                 && !has_policy(&entries, "compact");
+
             if copy.lacks(first) {
                 let is_kept = self
                     .first_to_keep(at, *first, &entries)
@@ -121,12 +125,14 @@ impl Comparison {
             .list_offsets(&wanted, IsolationLevel::ReadCommitted)
             .await
             .only();
+
         let Some(offset) = listed
             .map_err(|error| failure("read the source", error))?
             .offset
         else {
             return Ok(None);
         };
+
         Ok(self
             .source
             .first_records(&[(at.clone(), Start::Offset(offset))])
@@ -226,6 +232,7 @@ mod tests {
             last: 59,
             downstream_last: 49,
         });
+
         let record = |offset: i64| FirstRecord {
             sample: Sample {
                 offset,
@@ -233,6 +240,7 @@ mod tests {
             },
             timestamp: offset,
         };
+
         for (starts, first_copy, expected) in [
             ([0, 0], Some(0), false),
             ([0, 0], None, true),

@@ -47,6 +47,7 @@ impl Comparison {
                 .map(|group| group.group_id.as_str())
                 .collect::<Vec<_>>(),
         );
+
         let (shared, groups): (Vec<_>, Vec<_>) = groups
             .into_iter()
             .partition(|it| it.group_type == Some(GroupType::Share));
@@ -54,6 +55,7 @@ impl Comparison {
             let message = "is a share group, whose state is not copied; set its offsets, and add it to `groups.exclude`";
             report.add(Severity::Conflict, &group.group_id, message);
         }
+
         let in_target = groups_with_states(&self.topics.target, "target").await?;
         let mut count = 0;
         let translations = if stage == Stage::Start {
@@ -61,6 +63,7 @@ impl Comparison {
         } else {
             self.translations().await?
         };
+
         for group in groups
             .iter()
             .filter(|group| !WITHOUT_OFFSETS.contains(&group.protocol_type.as_str()))
@@ -72,6 +75,7 @@ impl Comparison {
             if stage == Stage::Start && !is_in_target {
                 continue;
             }
+
             let mut source = offsets(&self.topics.source, name).await?;
             // Before its first commit, a group can be reading any topic.
             let is_new = source.is_empty() && has_members(group);
@@ -79,6 +83,7 @@ impl Comparison {
             if source.is_empty() && !is_new {
                 continue;
             }
+
             if is_in_target {
                 let target = offsets(&self.topics.target, name).await?;
                 let has_moved = !has_members(group)
@@ -123,6 +128,7 @@ impl Comparison {
             let Some(log) = known.source.get(at) else {
                 continue;
             };
+
             let remote = self.topics.policy.remote_partition(at);
             let (Some(offset), Some(copy)) = (target.get(&remote), known.target.get(&remote))
             else {
@@ -133,6 +139,7 @@ impl Comparison {
                 );
                 continue;
             };
+
             let checkpoint = known
                 .checkpoints
                 .get(group)
@@ -140,6 +147,7 @@ impl Comparison {
             let runs = known.runs.get(at).unwrap_or(&no_runs);
             let safe = safe_offsets(*upstream, [log, copy], runs, checkpoint);
             let place = format!("is at {offset} of {at} in the target");
+
             if *upstream >= log.start
                 && *runs.right_offsets(*upstream).end() < copy.start
                 && *offset < copy.start
@@ -183,6 +191,7 @@ impl Comparison {
                 }
             })
             .await?;
+
         let runs = self.runs().await?;
         let [source, target] = self.logs().await?;
         Ok(Translations {
@@ -292,6 +301,7 @@ mod tests {
             last: 59,
             downstream_last: 49,
         });
+
         let [source, target] = [60, 51].map(|end| Log {
             topic_id: None,
             start: 0,
@@ -314,6 +324,7 @@ mod tests {
                 expected
             );
         }
+
         assert_eq!(
             safe_offsets(20, [&source, &target], &Runs::default(), None),
             0..=0

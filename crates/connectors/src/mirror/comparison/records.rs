@@ -63,6 +63,7 @@ impl Comparison {
                 .filter(|at| target.contains_key(at))
                 .map(|at| (at, Start::Earliest))
                 .collect();
+
             for topic in self
                 .target
                 .first_records(&starts)
@@ -116,11 +117,13 @@ impl Comparison {
             .collect_map();
         let diverged = self.source.diverged(&samples).await?;
         let purged = Patterns::purged_topics(&self.config)?;
+
         for (at, log) in source {
             let Some(copy) = target.get(&self.topics.policy.remote_partition(at)) else {
                 report.add(Severity::Waiting, &at.to_string(), "is not in the target");
                 continue;
             };
+
             let position = positions.get(at).copied().unwrap_or(Position {
                 next: log.start,
                 ..<_>::default()
@@ -129,6 +132,7 @@ impl Comparison {
                 .gap(log, copy.topic_id)
                 .or(diverged.contains(at).then_some(Gap::Diverged));
             let lag = log.end - position.next.max(log.start);
+
             if let Some(gap) = gap.filter(|gap| *gap != Gap::Deleted || !purged.matches(&at.topic))
             {
                 report.add(
@@ -175,6 +179,7 @@ impl Comparison {
                 connector == *settings.get("name")? && *key.get("cluster")? == policy.source;
             source_partition(&key).filter(|_| is_own)
         };
+
         let mut apply = |record: &ConsumedRecord| {
             let Some(at) = partition(record) else { return };
             let offset = record
@@ -190,6 +195,7 @@ impl Comparison {
                 None => positions.remove(&at),
             };
         };
+
         for topic in [
             self.flow.worker.get("offset.storage.topic"),
             settings.get("offsets.storage.topic"),

@@ -19,6 +19,7 @@ impl Comparison {
             }
         };
         self.source.read_topic(TOPIC, &mut note).await?;
+
         let mut compare = |record: &ConsumedRecord| {
             if let Some((id, schema)) = read_schema(record)
                 && source
@@ -29,6 +30,7 @@ impl Comparison {
             }
         };
         self.target.read_topic(TOPIC, &mut compare).await?;
+
         if let Some(id) = clash {
             report
                 .add(

@@ -40,10 +40,12 @@ impl Comparison {
             else {
                 continue;
             };
+
             compare_partitions(&topic, copy, report);
             if stage == Stage::Start {
                 continue;
             }
+
             let present = settings(&self.topics.target, &copy.name).await?;
             for (key, value) in self.topics.rules.after_move(&wanted, &present) {
                 let Some(present) = value_of(&present, &key) else {
@@ -54,6 +56,7 @@ impl Comparison {
                     );
                     continue;
                 };
+
                 let message = format!("needs {key}={value} in place of {present}");
                 report
                     .add(Severity::Unfinished, &topic.name, &message)
@@ -65,6 +68,7 @@ impl Comparison {
             }
             count += 1;
         }
+
         for key in waiting {
             report.add(
                 Severity::Unfinished,
@@ -94,6 +98,7 @@ impl Comparison {
                 return Ok("the source has no ACLs".to_owned());
             }
         };
+
         let topics = self.copied_topics().await?;
         let groups = Filter::groups(&self.checkpoints)?;
         let is_moved = |pattern: &ResourcePattern| match pattern.resource_type {
@@ -108,8 +113,10 @@ impl Comparison {
             }
             _ => true,
         };
+
         let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
         let copies = self.topics.acls_while_copying(&source, &names);
+
         // Clients of topics with other names need ACLs of their own.
         let needed = if self.topics.policy.keeps_names {
             acls::after_move(&source, &is_moved)
@@ -117,6 +124,7 @@ impl Comparison {
             copies.clone()
         };
         let missing = needed.difference(&target);
+
         if stage == Stage::Cutover {
             for acl in missing {
                 report
@@ -134,6 +142,7 @@ impl Comparison {
                 &format!("{count} ACLs are not copied before `mainstem mirror finish`"),
             );
         }
+
         for acl in target
             .difference(&needed)
             .filter(|acl| is_moved(&acl.pattern) && !copies.contains(acl))
@@ -151,6 +160,7 @@ impl Comparison {
                 &format!("has only in the target: {}", describe(acl)),
             );
         }
+
         Ok(format!(
             "ACLs of the source that the target has: {}",
             needed.len()
@@ -167,6 +177,7 @@ fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Report) {
         );
         report.add(Severity::Conflict, &topic.name, &message);
     }
+
     let wanted = replication_factor(topic);
     let present = replication_factor(copy);
     if present < wanted {

@@ -68,6 +68,7 @@ pub(super) fn assigned(config: &Config) -> Result<Partitions> {
         };
         Some((at, partition))
     };
+
     let names = config
         .settings()
         .get(ASSIGNED)
@@ -99,11 +100,13 @@ pub(super) fn pass_gaps(
         else {
             continue;
         };
+
         let description = gap.describe(at, position.next, log);
         tracing::warn!("{description}");
         if gap == Gap::Deleted {
             deleted += log.start.abs_diff(position.next);
         }
+
         if !(gap == Gap::Deleted && partition.is_purged) {
             id += &format!(
                 "{at} {} {:?} {:?} ",
@@ -113,6 +116,7 @@ pub(super) fn pass_gaps(
         }
         gaps.push(partition);
     }
+
     if !losses.is_empty() && reset == OnOutOfRange::Fail {
         let more = losses.drain(losses.len().min(MAX_DESCRIBED)..).count();
         losses.extend((more > 0).then(|| format!("{more} more partitions have gaps")));
@@ -125,6 +129,7 @@ pub(super) fn pass_gaps(
             &losses.join("; "),
         )?;
     }
+
     for partition in gaps {
         (partition.next, partition.history, partition.committed) = (None, History::default(), 0);
         partition.verification = Verification::Passed;
@@ -156,12 +161,14 @@ impl Partition {
                 self.history.sample = Some(Sample::of(&record));
                 history = self.history.to_string();
             }
+
             bytes += [&record.key, &record.value]
                 .into_iter()
                 .flatten()
                 .map(|it| it.len() as u64)
                 .sum::<u64>();
             self.next = Some(record.offset + 1);
+
             let offset = Some(source_offset(record.offset, &history));
             copies.push(SourceRecord {
                 record: self.record(record),

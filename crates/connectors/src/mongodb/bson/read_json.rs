@@ -104,6 +104,7 @@ impl<'a> Parser<'a> {
                 _ => self.word()?.into(),
             };
             self.skip(b':').then_some(())?;
+
             let value = self.value(depth + 1)?;
             let index = match fields.iter().take(SMALL).position(|field| field.0 == name) {
                 Some(index) => index,
@@ -114,9 +115,11 @@ impl<'a> Parser<'a> {
                 Some(field) => field.1 = value,
                 None => fields.push((name, value)),
             }
+
             // Java's driver does not need the comma, and published pipelines lack some.
             self.skip(b',');
         }
+
         let is_wrapper = fields.len() <= 2
             && fields
                 .first()
@@ -154,6 +157,7 @@ impl<'a> Parser<'a> {
                     (text + plain).into()
                 });
             }
+
             text.push_str(plain);
             text.push(match self.take(1)? {
                 "u" => self.code_point()?,
@@ -251,6 +255,7 @@ fn unwrap(document: Document) -> Option<Bson> {
             _ => Some(document.into()),
         };
     }
+
     if let Some((bytes, subtype)) = document.text("$binary").zip(document.get("$type")) {
         return binary(bytes, subtype);
     }

@@ -28,6 +28,7 @@ fn damaged_input_is_an_error_or_another_document() {
             );
         }
     }
+
     for (end, _) in ALL_TYPES.trim().char_indices() {
         assert!(read_json::value(&ALL_TYPES[..end]).is_err());
     }

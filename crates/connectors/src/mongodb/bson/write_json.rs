@@ -185,6 +185,7 @@ pub(in crate::mongodb) fn indent(json: &str) -> String {
             out.push('\n');
             out.extend(std::iter::repeat_n("  ", depth));
         }
+
         out.push(character);
         depth += usize::from(matches!(character, '{' | '['));
         previous = character;
@@ -224,6 +225,7 @@ fn write_string(out: &mut String, text: &str) -> fmt::Result {
             .expect("the pattern is valid")
     });
     out.push('"');
+
     let mut written = 0;
     if text
         .bytes()
@@ -241,6 +243,7 @@ fn write_string(out: &mut String, text: &str) -> fmt::Result {
             }
         }
     }
+
     out.push_str(&text[written..]);
     out.write_char('"')
 }

@@ -89,6 +89,7 @@ impl OffsetFormat {
             oplog_entry: text(OPLOG_ENTRY).and_then(|time| time.parse().ok()),
             last_event: text(LAST_EVENT).and_then(|time| time.parse().ok()),
         };
+
         if position.token.is_none() && position.start_time.is_none() {
             let error = Error::new(format!(
                 "the offset {} has no valid resume token; set or reset it",
@@ -96,6 +97,7 @@ impl OffsetFormat {
             ));
             return if is_copying { Ok(None) } else { Err(error) };
         }
+
         position.generation = text(GENERATION)
             .map_or_else(|| position.time().unwrap_or(0).to_string(), str::to_owned);
         Ok(Some(position))
@@ -115,12 +117,14 @@ impl OffsetFormat {
                 ),
             ],
         };
+
         match (position.copy.as_deref(), self) {
             (None, _) => {}
             (Some(""), Self::MongoDb) => fields.push(("copy", "true".into())),
             (Some(""), Self::Debezium) => fields.push(("initsync", true.into())),
             (Some(signal), _) => fields.push((SIGNAL, signal.into())),
         }
+
         fields.push((GENERATION, position.generation.as_str().into()));
         fields.extend(
             position
@@ -128,6 +132,7 @@ impl OffsetFormat {
                 .as_deref()
                 .map(|id| (REPLICA_SET, Json::from(id))),
         );
+
         for (key, time) in [
             (LAST_EVENT, position.last_event),
             (OPLOG_ENTRY, position.oplog_entry),

@@ -32,6 +32,7 @@ pub(super) fn watch(plan: &Plan, position: &Position, stages: &[Bson]) -> Reques
     if database.is_empty() {
         options.set("allChangesForCluster", true.into());
     }
+
     let mut pipeline = vec![Bson::from(Document::of("$changeStream", options))];
     pipeline.extend_from_slice(stages);
     let target = if collection.is_empty() {
@@ -45,6 +46,7 @@ pub(super) fn watch(plan: &Plan, position: &Position, stages: &[Bson]) -> Reques
     if let Some(collation) = &plan.collation {
         command.set("collation", collation.clone().into());
     }
+
     Request::new(
         if database.is_empty() {
             "admin"
@@ -113,6 +115,7 @@ pub(super) async fn other_history(
             )));
         }
     }
+
     let entry = match position.oplog_entry {
         Some(time) => {
             client
@@ -121,6 +124,7 @@ pub(super) async fn other_history(
         }
         None => OplogEntry::Unknown,
     };
+
     let is_missing = match (entry, position.last_event) {
         (OplogEntry::Unknown, Some(time)) => lacks_event(client, plan, time).await?,
         _ => matches!(entry, OplogEntry::Missing { .. }),
@@ -131,6 +135,7 @@ pub(super) async fn other_history(
                 .to_owned(),
         ));
     }
+
     position.oplog_entry = client.committed_oplog_entry().await?;
     Ok(None)
 }
@@ -158,6 +163,7 @@ async fn lacks_event(client: &mut Client, plan: &Plan, time: u64) -> Result<bool
             .with("batchSize", 1)
             .with("maxTimeMS", AWAIT_MS);
     }
+
     Err(Error::retriable(
         "MongoDB's oplog has not reached the last event that was read",
     ))
@@ -182,6 +188,7 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
             .map(str::to_owned)
             .collect();
     }
+
     for database in databases {
         let command = Document::of("listCollections", 1)
             .with("nameOnly", true)
@@ -218,6 +225,7 @@ pub(super) async fn copy(
     if let Some(time) = applied.max(before_stream) {
         concern.set("afterClusterTime", Bson::Timestamp(time));
     }
+
     let command = Document::of("aggregate", from.collection.as_str())
         .with("pipeline", pipeline.clone())
         .with("cursor", Document::default())

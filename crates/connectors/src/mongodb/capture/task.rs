@@ -99,6 +99,7 @@ impl Task {
             .filter(|_| !self.is_preview);
         self.signals =
             channel.map(|channel| SignalTopic::open(channel, from.get(&self.plan.partition)));
+
         let stored = from
             .get(&self.plan.partition)
             .map(|offset| self.plan.offsets.read(offset))
@@ -109,11 +110,13 @@ impl Task {
         else {
             return Ok(());
         };
+
         if self.plan.copy == CopyMode::Never {
             position.copy.take_if(|signal| signal.is_empty());
         } else if is_new || self.plan.copy == CopyMode::Always {
             position.copy = Some(String::new());
         }
+
         (self.position, self.phase) = (position, Phase::Resuming);
         Ok(())
     }
@@ -127,6 +130,7 @@ impl Task {
                 .signal(&signal.kind, signal.data.unwrap_or_default().to_string());
             self.apply(effect);
         }
+
         // After an error the cursor is gone. The copy of the collection begins again, or the stream at its position.
         let cursor = self.cursor.take();
         let response = match (&mut self.phase, cursor) {
@@ -192,11 +196,13 @@ impl Task {
             self.phase = Phase::Finished;
             return Ok(());
         }
+
         if let Some(reason) =
             requests::other_history(&mut self.client, &self.plan, &mut self.position).await?
         {
             return self.report_gap(&reason);
         }
+
         if let Some(signal) = &self.position.copy {
             let mut all = requests::collections(&mut self.client, &self.plan.scope).await?;
             all.cold_sort();
@@ -209,6 +215,7 @@ impl Task {
             self.phase = Phase::Copying(chosen.collect());
             return Ok(());
         }
+
         self.phase = Phase::Streaming(Document::default());
         let response = self
             .client
@@ -227,6 +234,7 @@ impl Task {
         {
             return self.report_gap(&reason);
         }
+
         let newest = response.timestamp("operationTime");
         let reached = self
             .cursor
@@ -274,6 +282,7 @@ impl Task {
             let Some(mut document) = self.assemble(document) else {
                 continue;
             };
+
             let copied = if let Phase::Copying(remaining) = &self.phase {
                 remaining.front().map(|it| &it.0)
             } else {
@@ -297,6 +306,7 @@ impl Task {
                 }
             }
         }
+
         self.last_copied = records.pop_if(|_| matches!(self.phase, Phase::Copying(_)));
         self.end_batch(&mut records);
         Ok(self.with_position(records))
@@ -371,6 +381,7 @@ impl Task {
         let Some(token) = cursor.resume_token.take_if(|_| is_complete) else {
             return;
         };
+
         if self
             .plan
             .heartbeat_interval
@@ -379,6 +390,7 @@ impl Task {
             self.last_heartbeat = Instant::now();
             records.push(self.format.heartbeat(&token));
         }
+
         // Tokens are ordered as their texts. A stream that has just been opened can report an earlier one.
         if token.text("_data") >= self.position.token.as_ref().and_then(|it| it.text("_data")) {
             self.position.token = Some(token);

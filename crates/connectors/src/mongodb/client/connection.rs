@@ -34,6 +34,7 @@ impl Connection {
             split_address(address).ok_or_else(|| io::Error::other("the address is invalid"))?;
         let socket = TcpStream::connect((host, port)).await?;
         socket.set_nodelay(true)?;
+
         let stream: Box<dyn Stream> = match tls {
             Some(tls) => {
                 let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
@@ -76,6 +77,7 @@ impl Connection {
         message[..4].copy_from_slice(&length.to_le_bytes());
         self.stream.write_all(&message).await?;
         self.stream.flush().await?;
+
         let mut header = [0_u8; HEADER_BYTES];
         self.stream.read_exact(&mut header).await?;
         let (
@@ -88,6 +90,7 @@ impl Connection {
         else {
             return Err(other_protocol());
         };
+
         let mut body = vec![0; length - HEADER_BYTES];
         self.stream.read_exact(&mut body).await?;
         if code == OP_MSG {

@@ -26,6 +26,7 @@ impl Cursor {
         ) else {
             return Err(Error::new("MongoDB's response has no cursor"));
         };
+
         let bytes = |item| {
             if let Bson::Binary(_, bytes) = item {
                 bytes

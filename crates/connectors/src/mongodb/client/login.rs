@@ -71,6 +71,7 @@ async fn scram(connection: &mut Connection, uri: &Uri, mechanism: &str) -> Resul
             .map_err(|_| Error::new("the password has a character that SCRAM forbids"))?
             .into_owned()
     };
+
     let (proof, signature) = prove(mechanism, &password, &first, payload(&challenge))
         .ok_or_else(|| Error::new("MongoDB's SCRAM challenge is invalid"))?;
     let next = |text: &str| {
@@ -84,12 +85,14 @@ async fn scram(connection: &mut Connection, uri: &Uri, mechanism: &str) -> Resul
             text,
         )
     };
+
     let last = check(connection.send(&next(&proof)).await?)?;
     if payload(&last) != signature {
         return Err(Error::new(
             "the server cannot prove that it knows the password",
         ));
     }
+
     if !last.is_true("done") {
         check(connection.send(&next("")).await?)?;
     }
@@ -136,6 +139,7 @@ fn prove(
         ),
         _ => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
     };
+
     let nonce = attribute(challenge, "r=")?;
     let iterations = attribute(challenge, "i=")?.parse::<NonZeroU32>().ok()?;
     if !nonce.starts_with(attribute(first, "r=")?)
@@ -143,6 +147,7 @@ fn prove(
     {
         return None;
     }
+
     let salt = BASE64_STANDARD.decode(attribute(challenge, "s=")?).ok()?;
     let mut salted = vec![0; mac.digest_algorithm().output_len()];
     pbkdf2::derive(
@@ -152,6 +157,7 @@ fn prove(
         password.as_bytes(),
         &mut salted,
     );
+
     let sign = |key: &[u8], text: &str| {
         hmac::sign(&hmac::Key::new(mac, key), text.as_bytes())
             .as_ref()

@@ -42,6 +42,7 @@ pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()>
     if uri.hosts.is_empty() {
         return Err(Error::retriable(format!("`{service}` has no SRV record")));
     }
+
     // DNS is not authenticated, so it must not send the login to another domain.
     let domain = name
         .split_once('.')
@@ -49,6 +50,7 @@ pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()>
         .filter(|it| it.contains('.'))
         .unwrap_or(&name);
     let suffix = format!(".{domain}");
+
     if let Some(host) = uri.hosts.iter().find(|it| {
         !it.rsplit_once(':')
             .is_some_and(|it| it.0.ends_with(&suffix))
@@ -57,6 +59,7 @@ pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()>
             "`{service}` names `{host}`, which is outside of `{domain}`"
         )));
     }
+
     for option in look_up(servers, &name, TXT).await?.join("&").split('&') {
         let (key, value) = option.split_once('=').unwrap_or_default();
         let key = key.to_ascii_lowercase();
@@ -75,6 +78,7 @@ async fn look_up(servers: &[SocketAddr], name: &str, kind: u8) -> Result<Vec<Str
         query.push(label.len().try_into().unwrap_or(u8::MAX));
         query.extend_from_slice(label.as_bytes());
     }
+
     query.extend_from_slice(&[0, 0, kind, 0, 1]);
     for server in servers {
         if let Ok(Ok(response)) = timeout(TIMEOUT, exchange(*server, &query)).await
@@ -83,6 +87,7 @@ async fn look_up(servers: &[SocketAddr], name: &str, kind: u8) -> Result<Vec<Str
             return Ok(records);
         }
     }
+
     Err(Error::retriable(format!(
         "no name server of /etc/resolv.conf resolves `{name}`; list the hosts behind mongodb://"
     )))
@@ -97,6 +102,7 @@ async fn exchange(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     .await?;
     socket.connect(server).await?;
     socket.send(query).await?;
+
     let mut response = vec![0_u8; 4096];
     let length = socket.recv(&mut response).await?;
     let is_truncated = response[2] & 2 != 0;
@@ -119,10 +125,12 @@ fn records(query: &[u8], response: &[u8], kind: u8) -> Option<Vec<String>> {
             *response.get(at..)?.first_chunk()?,
         )))
     };
+
     // The code 3 says that the name does not exist.
     if !response.starts_with(&query[..2]) || !matches!(number(2)? & 15, 0 | 3) {
         return None;
     }
+
     let mut at = query.len();
     let mut found = Vec::new();
     for _ in 0..number(6)? {

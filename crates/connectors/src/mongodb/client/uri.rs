@@ -39,6 +39,7 @@ impl Uri {
                 "the connection string must begin with mongodb:// or mongodb+srv://",
             ));
         };
+
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
         let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
@@ -51,6 +52,7 @@ impl Uri {
             database: decode(database),
             ..Self::default()
         };
+
         let has_cut_password = database.contains('@')
             || query
                 .split('=')
@@ -66,6 +68,7 @@ impl Uri {
                 "the connection string has an invalid host or port; percent-encode its password",
             ));
         }
+
         if uri.is_srv && hosts.contains([',', ':']) {
             return Err(Error::new("mongodb+srv:// takes one name without a port"));
         }
@@ -115,11 +118,13 @@ impl Uri {
                 true
             }
         };
+
         if !is_valid {
             return Err(Error::new(format!(
                 "the option `{name}={value}` is not supported; change or remove it"
             )));
         }
+
         self.options.insert(key.to_owned(), value.to_owned());
         Ok(())
     }

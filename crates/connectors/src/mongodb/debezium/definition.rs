@@ -62,6 +62,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         )
         .at_least(0),
     ];
+
     let selection = vec![
         choice(
             "capture.scope",
@@ -144,6 +145,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         )
         .at_least(0),
     ];
+
     let snapshots = vec![
         choice(
             "snapshot.mode",
@@ -197,6 +199,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "The group with Debezium's position in that topic.",
         ),
     ];
+
     let events = vec![
         optional(
             "topic.prefix",
@@ -257,6 +260,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         ),
         optional("topic.heartbeat.name", "The whole name of that topic."),
     ];
+
     let policy = common_policy()
         .obey(["snapshot.collection.filter.overrides.*", "signal.consumer.*"])
         .without_effect("mongodb.poll.interval.ms mongodb.poll.interval.sec mongodb.heartbeat.frequency.ms mongodb.server.selection.timeout.ms \

@@ -69,6 +69,7 @@ impl Collection {
                 .into(),
             ))
         };
+
         let array = |items: Vec<Value>| {
             if items.is_empty() {
                 Value::Null
@@ -76,6 +77,7 @@ impl Collection {
                 Value::array(items)
             }
         };
+
         let truncated = array(
             description
                 .items("truncatedArrays")
@@ -83,6 +85,7 @@ impl Collection {
                 .filter_map(truncation)
                 .collect(),
         );
+
         let removed = array(
             description
                 .items("removedFields")
@@ -165,6 +168,7 @@ impl Events {
                 .cloned()
                 .collect(),
         };
+
         if self.collections.len() == MAX_CACHED_COLLECTIONS {
             self.collections.clear();
         }
@@ -184,6 +188,7 @@ impl Events {
     ) -> Result<Record> {
         let id = event.find("documentKey._id");
         let id = id.map(|id| JsonStyle::compact(Dialect::Relaxed).value(id));
+
         // They leave the event first, so that a dead letter has no excluded field.
         let [mut before, mut after, update] = [
             "fullDocumentBeforeChange",
@@ -206,6 +211,7 @@ impl Events {
             Value::Int64(now() / 1000),
             Value::Null,
         ];
+
         let key = Data::new(
             Arc::clone(&collection.key),
             Value::Struct([Value::from(id)].into()),
@@ -275,6 +281,7 @@ impl Format for Events {
             let key = Document::of("_id", event.get("_id").cloned().unwrap_or(Bson::Null));
             *event = Document::of("documentKey", key).with("fullDocument", std::mem::take(event));
         }
+
         let [database, name, kind] =
             ["ns.db", "ns.coll", "operationType"].map(|path| event.text(path).unwrap_or_default());
         let namespace = copied
@@ -292,6 +299,7 @@ impl Format for Events {
             }
             _ => Effect::None,
         };
+
         let Some(collection) = self.collection(&namespace) else {
             return Ok(effect);
         };
@@ -311,6 +319,7 @@ impl Format for Events {
                 )));
             }
         };
+
         if !self.skipped.iter().any(|skipped| skipped == operation) {
             let record = self.record(&collection, event, operation)?;
             let has_tombstone = operation == "d" && self.config.boolean("tombstones.on.delete");

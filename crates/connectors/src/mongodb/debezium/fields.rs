@@ -30,6 +30,7 @@ impl FieldRule {
                         (field, Some(name.trim().to_owned()))
                     });
                 let mut names: Vec<String> = field.trim().split('.').map(str::to_owned).collect();
+
                 if names.len() < 3 || renames != new_name.is_some() {
                     return Err(invalid(
                         key,
@@ -39,6 +40,7 @@ impl FieldRule {
                         ),
                     ));
                 }
+
                 let path = names.split_off(2);
                 let collections =
                     Patterns::parse(key, &regex::escape(&names.join(".")).replace("\\*", ".*"))?;
@@ -83,6 +85,7 @@ impl FieldRule {
             }
             stays
         });
+
         for (name, value) in renamed {
             *has_clash |= document.get(&name).is_some();
             document.set(&name, value);

@@ -58,11 +58,13 @@ impl EventExpansion {
                 .map(read_json::document)
                 .transpose()
         };
+
         let before = parse("before")?;
         let after = parse("after")?;
         if after.is_some() {
             return Ok([before, after]);
         }
+
         let mut document = before
             .clone()
             .unwrap_or_else(|| Document::of("_id", id.clone()));
@@ -72,12 +74,14 @@ impl EventExpansion {
         else {
             return Ok([Some(document), None]);
         };
+
         // That also happens if the document was deleted before the source looked it up.
         if before.is_none() && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
                 "an update has no whole document, so its row has only the changed fields; check the source's capture.mode"
             );
         }
+
         let items = |name| {
             if let Some(Value::Array(items)) = update.get(name).map(|it| it.value) {
                 &items[..]
@@ -85,6 +89,7 @@ impl EventExpansion {
                 &[]
             }
         };
+
         let updated = read_json::document(
             update
                 .get("updatedFields")
@@ -95,6 +100,7 @@ impl EventExpansion {
         let mut paths = removed
             .clone()
             .chain(updated.0.iter().map(|(path, _)| path.as_str()));
+
         if before.is_some()
             && (paths.any(|path| path.contains('.')) || !items("truncatedArrays").is_empty())
         {
@@ -102,6 +108,7 @@ impl EventExpansion {
                 "an update of a nested value has no `after`; give the source a capture.mode with `update_full`, and post images",
             ));
         }
+
         for name in removed {
             document.remove(name);
         }
@@ -119,6 +126,7 @@ impl Transformation for EventExpansion {
         if record.value.value.is_null() {
             return Ok(Some(record));
         }
+
         // A heartbeat.
         if record.key.get("serverName").is_some() {
             return Ok(Some(Record {
@@ -127,6 +135,7 @@ impl Transformation for EventExpansion {
                 ..record
             }));
         }
+
         let id = record.key.get("id").and_then(|it| it.value.as_str());
         let name = record.value.schema.as_ref().and_then(|it| it.name());
         let (id, name) = id.zip(name).ok_or_else(|| {
@@ -135,6 +144,7 @@ impl Transformation for EventExpansion {
         let id = read_json::value(id)?;
         let mut builder = Schema::structure();
         let mut values = Vec::new();
+
         for (field, image) in ["before", "after"]
             .into_iter()
             .zip(self.images(&record.value, &id)?)
@@ -145,6 +155,7 @@ impl Transformation for EventExpansion {
                 values.push(value);
             }
         }
+
         for (field, content) in record.value.view().fields() {
             if let Some(schema) = content
                 .schema
@@ -154,6 +165,7 @@ impl Transformation for EventExpansion {
                 values.push(content.value.clone());
             }
         }
+
         let value = Data::new(
             self.structs
                 .last_event

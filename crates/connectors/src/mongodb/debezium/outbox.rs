@@ -71,6 +71,7 @@ pub(super) fn plugin(router: Plugin<dyn Transformation>) -> Plugin<dyn Transform
             "An update is dropped and logged, or is `fatal`.",
         ),
     ];
+
     let policy = Policy::new()
         .obey([
             "route.by.field",
@@ -84,6 +85,7 @@ pub(super) fn plugin(router: Plugin<dyn Transformation>) -> Plugin<dyn Transform
             "add the field with `collection.fields.additional.placement`",
         )
         .without_effect(["tracing.*"], "the worker has no OpenTelemetry");
+
     let create = move |config: &Config| -> Result<Box<dyn Transformation>> {
         let mut settings = config
             .settings()
@@ -95,6 +97,7 @@ pub(super) fn plugin(router: Plugin<dyn Transformation>) -> Plugin<dyn Transform
             config.string("collection.field.event.id").to_owned(),
         );
         settings.remove("table.expand.json.payload");
+
         let structs = Structs {
             names: Adjustment::None,
             has_arrays: true,
@@ -128,6 +131,7 @@ impl Transformation for MongoEventRouter {
         let Some(json) = after.and_then(|after| after.value.as_str()) else {
             return self.router.apply(record);
         };
+
         let mut document = read_json::document(json)?;
         let [payload, timestamp] = [
             "collection.field.event.payload",
@@ -137,12 +141,14 @@ impl Transformation for MongoEventRouter {
         if let Some(millis) = document.int(timestamp) {
             document.set(timestamp, Bson::Date(millis));
         }
+
         if let Some(inner) = document.document(payload)
             && !self.config.boolean("collection.expand.json.payload")
         {
             let json = indent(&JsonStyle::compact(Dialect::Canonical).document(inner));
             document.set(payload, json.into());
         }
+
         record.value =
             self.structs
                 .with_after(&record.value, document, Some("io.debezium.data.Json"))?;

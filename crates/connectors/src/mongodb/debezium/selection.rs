@@ -36,6 +36,7 @@ impl Snapshot {
             })?;
             queries.push((Patterns::parse(QUERIES, &regex::escape(name))?, query));
         }
+
         Ok(Self {
             collections: Patterns::parse(COLLECTIONS, config.string(COLLECTIONS))?,
             queries,
@@ -54,6 +55,7 @@ impl Snapshot {
         if collections.is_empty() {
             return Err(Error::new("it has no `data-collections`"));
         }
+
         for condition in data
             .items("additional-conditions")
             .iter()
@@ -66,6 +68,7 @@ impl Snapshot {
                 read_json::document(query)?,
             ));
         }
+
         Ok(Self {
             collections,
             queries,
@@ -137,6 +140,7 @@ impl Selection {
             vec!["$ns.db".into(), ".".into(), "$ns.coll".into()],
         );
         let mut conditions = Vec::new();
+
         for (filter, input) in [
             (&self.databases, Bson::from("$ns.db")),
             (&self.collections, name.clone()),
@@ -152,6 +156,7 @@ impl Selection {
                 }
             }
         }
+
         let mut alternatives = vec![apply("$and", conditions)];
         alternatives.extend(
             self.signals

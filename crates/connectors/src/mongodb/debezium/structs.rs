@@ -84,12 +84,14 @@ impl Structs {
         )?;
         let mut builder = Schema::structure().field("after", schema);
         let mut values = vec![after];
+
         for (name, field) in event.view().fields() {
             if let Some(schema) = field.schema.filter(|_| name.as_str() != "after") {
                 builder = builder.field(name.clone(), Arc::clone(schema));
                 values.push(field.value.clone());
             }
         }
+
         Ok(Data::new(
             self.last_event.share(builder.build()?.with_name(name)),
             Value::Struct(values.into()),

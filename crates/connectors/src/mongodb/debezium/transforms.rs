@@ -32,6 +32,7 @@ pub fn transformations(known: &[Plugin<dyn Transformation>]) -> Vec<Plugin<dyn T
             .find(|plugin| plugin.class.ends_with(name))
             .cloned()
     };
+
     let (Some(extract), Some(flatten), Some(router)) = (
         find(".ExtractNewRecordState"),
         find(".Flatten$Value"),
@@ -39,6 +40,7 @@ pub fn transformations(known: &[Plugin<dyn Transformation>]) -> Vec<Plugin<dyn T
     ) else {
         return Vec::new();
     };
+
     let keys = vec![
         choice(
             "array.encoding",
@@ -71,6 +73,7 @@ pub fn transformations(known: &[Plugin<dyn Transformation>]) -> Vec<Plugin<dyn T
             "The old form of `field.name.adjustment.mode=avro`.",
         ),
     ];
+
     let definition = keys
         .into_iter()
         .fold(extract.definition.clone(), ConfigDef::define);
@@ -124,6 +127,7 @@ impl NewDocumentState {
         };
         settings.remove("delete.handling.mode");
         settings.insert("drop.tombstones".to_owned(), drops_tombstones.to_string());
+
         let delimiter = config.string("flatten.struct.delimiter").to_owned();
         let flatten = flatten.create(&[("delimiter".to_owned(), delimiter.clone())].into())?;
         Ok(Self {
@@ -160,12 +164,14 @@ impl NewDocumentState {
             .get("updateDescription")
             .and_then(|it| it.get("updatedFields")?.value.as_str());
         let mut document = read_json::document(whole.or(updated).unwrap_or("{}"))?;
+
         if let (None, Some((_, delimiter))) = (whole, &self.flatten) {
             document
                 .0
                 .iter_mut()
                 .for_each(|(name, _)| *name = name.replace('.', delimiter).into());
         }
+
         if whole.is_none() && !is_delete {
             document.set("_id", id.clone());
         }
@@ -186,6 +192,7 @@ impl Transformation for NewDocumentState {
         if !is_tombstone && operation.is_none() {
             return Ok(Some(record));
         }
+
         let is_delete = operation == Some("d");
         let id = record
             .key
@@ -197,6 +204,7 @@ impl Transformation for NewDocumentState {
                 "ExtractNewDocumentState needs the key and the value with their schemas",
             ));
         };
+
         if is_delete && self.delete == Delete::Drop {
             return Ok(None);
         }
@@ -206,6 +214,7 @@ impl Transformation for NewDocumentState {
         if is_tombstone {
             return self.extract.apply(record);
         }
+
         let document = self.document(&record.value, id, is_delete)?;
         record.value = self.structs.with_after(&record.value, document, None)?;
         match (self.extract.apply(record)?, &mut self.flatten) {

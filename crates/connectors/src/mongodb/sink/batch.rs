@@ -82,10 +82,12 @@ impl Batch {
                 .map(|record| (record, Error::new(describe(response))))
                 .collect());
         }
+
         let failure = (response.int("ok") != Some(1)).then_some(response);
         if let Some(error) = failure.or(response.document("writeConcernError")) {
             return Err(Error::new(describe(error)));
         }
+
         let mut refused = Vec::new();
         let mut tried = self.records.len();
         for error in response
@@ -109,6 +111,7 @@ impl Batch {
                 tried = index + 1;
             }
         }
+
         self.records.drain(..tried);
         self.statements.drain(..tried);
         Ok(refused)

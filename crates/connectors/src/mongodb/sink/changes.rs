@@ -73,6 +73,7 @@ fn debezium_document(mut event: Document, documents: &mut Documents<'_>) -> Resu
             .ok_or_else(|| missing("id"))?,
     )?;
     let filter = Document::of("_id", id);
+
     // Debezium 1 sent the entry of the oplog.
     match (part(&mut event, "patch")?, event.text("op")) {
         (_, Some("d")) => Ok(vec![Write::Delete(filter)]),
@@ -113,6 +114,7 @@ fn upsert(filter: Document, mut event: Document, name: &str) -> Result<Vec<Write
             "a name in the path `{path}` has a dot; let the source send whole documents"
         )));
     }
+
     let mut truncations = Document::default();
     for array in update
         .items("truncatedArrays")
@@ -130,6 +132,7 @@ fn upsert(filter: Document, mut event: Document, name: &str) -> Result<Vec<Write
                 .into(),
         );
     }
+
     let removed = update
         .items("removedFields")
         .iter()
@@ -142,6 +145,7 @@ fn upsert(filter: Document, mut event: Document, name: &str) -> Result<Vec<Write
     )
     .with("$unset", removed);
     let mut writes = Vec::new();
+
     // One update cannot both shorten an array and change its items.
     for mut operators in [Document::of("$push", truncations), changes] {
         operators.0.retain(|(_, fields)| {
@@ -176,8 +180,10 @@ fn debezium_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Ve
     if is_delete {
         return Ok(vec![Write::Delete(filter)]);
     }
+
     let mut document = required(&mut event, "after")?;
     document.0.retain(|(name, _)| key.get(name).is_none());
+
     // PostgreSQL leaves out a large value that has not changed. The stored one must stay.
     let columns = document.0.len();
     let row = documents.source.record.value.get("after");
@@ -225,6 +231,7 @@ fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Wr
     let operation = operation.unwrap_or_default().to_ascii_lowercase();
     let before = part(&mut message, "beforeData")?;
     let data = part(&mut message, "data")?;
+
     if data.is_none()
         && before.is_none()
         && message.get("headers").is_some()
@@ -232,6 +239,7 @@ fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Wr
     {
         return Err(missing("data"));
     }
+
     let mut row = data
         .or_else(|| before.clone().filter(|_| operation == "delete"))
         .unwrap_or(message);

@@ -49,12 +49,14 @@ pub(super) async fn would_overwrite(
     else {
         return Ok(false);
     };
+
     let Ok(cursor) = Cursor::new(client.send(Request::find_one(namespace, filter)).await?) else {
         return Ok(false);
     };
     let Some(stored) = cursor.first()? else {
         return Ok(false);
     };
+
     let mut fields = update.take_document("$set").unwrap_or(update);
     fields.remove("_modifiedTS");
     let old = Document(
@@ -88,6 +90,7 @@ pub(super) async fn prepare(
         }
         None => {}
     }
+
     let mut options = Document::of("timeField", time_field);
     if let Some(field) = config.non_empty_string("timeseries.metafield") {
         options.set("metaField", field.into());
@@ -95,11 +98,13 @@ pub(super) async fn prepare(
     if let Some(granularity) = config.non_empty_string("timeseries.granularity") {
         options.set("granularity", granularity.to_ascii_lowercase().into());
     }
+
     let mut command =
         Document::of("create", namespace.collection.as_str()).with("timeseries", options);
     if let seconds @ 1.. = config.int("timeseries.expire.after.seconds") {
         command.set("expireAfterSeconds", seconds.into());
     }
+
     let response = client
         .send(Request::new(&namespace.database, command))
         .await?;

@@ -38,6 +38,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "dates are read in English",
         )
         .refuse(["field.value.transformer"], NO_CLASSES);
+
     let restore = flag(
         "mainstem.fail.on.restore",
         true,

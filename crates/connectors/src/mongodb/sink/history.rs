@@ -67,6 +67,7 @@ impl History {
         let id = stored_id
             .clone()
             .or_else(|| self.collection_ids.get(namespace)?.clone());
+
         // Other ids can be long or personal.
         let document = document
             .clone()
@@ -124,6 +125,7 @@ impl History {
             .iter()
             .filter_map(Bson::as_document)
             .peekable();
+
         for run in partitions.chunk_by(|a, b| a == b) {
             end += run.len() as i64;
             let last =
@@ -166,10 +168,12 @@ impl History {
         if self.is_compared && Instant::now() < self.check_at {
             return Ok(None);
         }
+
         client.run(Request::admin("ping")).await?;
         if let Some(gap) = self.compare_collections(client).await? {
             return Ok(Some(gap));
         }
+
         if !self.is_compared {
             for bookmark in self.bookmarks.values_mut() {
                 if let Some(gap) = bookmark.compare_write(client).await? {
@@ -179,6 +183,7 @@ impl History {
             }
             self.can_read_oplog = client.committed_oplog_entry().await?.is_some();
         }
+
         (self.is_compared, self.check_at) = (true, Instant::now() + CHECK_INTERVAL);
         Ok(None)
     }
@@ -190,6 +195,7 @@ impl History {
                 self.bookmarks.values().any(|it| it.namespace == *namespace)
             });
         }
+
         let is_router = client.is_router().await?;
         for (namespace, known) in &mut self.collection_ids {
             let Some(found) = id_of(client, namespace).await? else {
@@ -200,12 +206,14 @@ impl History {
                 .values_mut()
                 .filter(|it| it.namespace == *namespace)
                 .peekable();
+
             // A collection of the past may be dropped on purpose, and resharding changes the UUID.
             let is_loss = bookmarks.peek().is_some() && (found.is_empty() || !is_router);
             let mut ids = known
                 .replace(found.clone())
                 .into_iter()
                 .chain(bookmarks.filter_map(|it| it.stored_id.take()));
+
             if let Some(old) = ids.find(|id| !id.is_empty() && *id != found) {
                 let reason = format!("the collection `{namespace}` was dropped or replaced");
                 return Ok(Some(Gap {
@@ -232,6 +240,7 @@ impl Bookmark {
                 reason,
             }));
         }
+
         let Some(id) = &self.document else {
             return Ok(None);
         };

@@ -143,6 +143,7 @@ fn projection(config: &Config, side: Side) -> Result<Projection> {
             "value.projection.list",
         ],
     };
+
     let paths = config.list(if config.list(paths).is_empty() {
         default_paths
     } else {

@@ -67,6 +67,7 @@ impl Processor {
                 .replace("Blacklist", "BlockList");
             chain.push(class(CHAIN, &name, "sink.processor", CLASSES)?(config)?);
         }
+
         if !chain.iter().any(|step| matches!(step, Self::Id)) {
             chain.insert(0, Self::Id);
         }
@@ -188,6 +189,7 @@ fn rename(document: &mut Document, parent: &str, rules: &[Renaming]) -> Result<(
             renamed.push((new, value));
         }
     }
+
     for (name, value) in renamed {
         if document.get(&name).is_some() {
             return Err(Error::new(format!(

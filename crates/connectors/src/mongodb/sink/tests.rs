@@ -34,6 +34,7 @@ fn check(settings: &str, value: &str, expected: &[&str]) {
     };
     let statements = topic(settings).statements(&record);
     assert_eq!(statements.is_err(), expected.is_empty());
+
     let json = |document: Result<Document>| JsonStyle::RELAXED.document(&document.unwrap());
     let found: Vec<_> = statements
         .into_iter()
@@ -90,6 +91,7 @@ fn only_the_refused_record_of_a_batch_is_skipped() {
         ("insert", "documents"),
     );
     (5..8).for_each(|record| batch.push(record, Vec::new()));
+
     let response = |code: i32| {
         read_json::document(&format!(
             "{{ok: 1, writeErrors: [{{index: 1, code: {code}}}]}}"

@@ -70,12 +70,14 @@ impl Topic {
         let ids = IdStrategy::new(&config)?;
         let delete = Strategy::new(&config, "delete.writemodel.strategy")?;
         let can_delete = ids.is_from_key() && matches!(delete, Strategy::Delete(_));
+
         if config.boolean(DELETES) && !can_delete {
             return Err(invalid(
                 DELETES,
                 &"it needs a document.id.strategy that reads the key, and a strategy that deletes",
             ));
         }
+
         Ok(Self {
             max_batch_size: config.count("max.batch.size"),
             namespace: Namespace::new(
@@ -173,6 +175,7 @@ fn namespace_fields(config: &Config) -> Result<[Option<(Side, String)>; 2]> {
     if !class(KEY, config.string(KEY), "sink.namespace.mapping", &classes)? {
         return Ok([None, None]);
     }
+
     let field = |of_key: &str, of_value: &str| match (
         config.non_empty_string(of_key),
         config.non_empty_string(of_value),
@@ -181,6 +184,7 @@ fn namespace_fields(config: &Config) -> Result<[Option<(Side, String)>; 2]> {
         (Some(path), None) => Ok(Some((Side::Key, path.to_owned()))),
         (None, path) => Ok(path.map(|path| (Side::Value, path.to_owned()))),
     };
+
     match [
         field(
             "namespace.mapper.key.database.field",

@@ -47,6 +47,7 @@ impl Write {
             ),
             Self::Delete(filter) => (("delete", "deletes"), query(filter)?.with("limit", 1)),
         };
+
         let bytes = statement.encode()?;
         if bytes.len() > MAX_STATEMENT_BYTES {
             return Err(Error::new(format!(
@@ -76,6 +77,7 @@ fn query(mut filter: Document) -> Result<Document> {
             "the fields that identify the document are missing, or begin with `$`",
         ));
     }
+
     for (_, value) in &mut filter.0 {
         if matches!(value, Bson::Regex(_)) || value.as_document().is_some_and(has_operator) {
             *value = Document::of("$eq", value.clone()).into();

@@ -158,6 +158,7 @@ impl Records {
         if !is_tolerant {
             return Err(error);
         }
+
         if let Some(topic) = queue.filter(|topic| !topic.is_empty()) {
             let [key, value] =
                 parts.map(|part| Data::new(Schema::string(), JsonStyle::RELAXED.document(part)));
@@ -183,6 +184,7 @@ impl Format for Records {
             )
             .with("documentKey", key)
             .with("fullDocument", "$$ROOT");
+
         let [before, after] = self.copy_stages.clone();
         let mut stages = [
             before,
@@ -210,6 +212,7 @@ impl Format for Records {
         {
             event.set("ns", namespace);
         }
+
         let event = &*event;
         let Some(database) = event.text("ns.db") else {
             return Ok(match event.text("operationType") {
@@ -219,6 +222,7 @@ impl Format for Records {
                 ),
             });
         };
+
         let topic = self
             .topics
             .of(database, event.text("ns.coll").unwrap_or_default());
@@ -233,6 +237,7 @@ impl Format for Records {
                 ));
             }
         };
+
         let token;
         let key = match event.document("documentKey") {
             _ if matches!(self.key, Output::Struct(_)) => event,
@@ -242,6 +247,7 @@ impl Format for Records {
                 &token
             }
         };
+
         let value = document.map_or(Ok(Data::null()), |document| {
             self.value.data(document, self.style)
         });

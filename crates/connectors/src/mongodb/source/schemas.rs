@@ -63,6 +63,7 @@ impl Records {
         let name = full_name(name, record.text("namespace").unwrap_or(namespace));
         let mut builder = Schema::structure();
         let namespace = name.rsplit_once('.').unwrap_or_default().0;
+
         for field in record.items("fields") {
             let parts = field
                 .as_document()
@@ -76,6 +77,7 @@ impl Records {
             }
             builder = builder.field(name, schema);
         }
+
         let schema = builder.build()?.with_name(&name);
         self.0.insert(name, schema.clone());
         Ok(schema)

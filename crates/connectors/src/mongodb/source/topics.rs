@@ -38,6 +38,7 @@ impl Topics {
                 ));
             }
         }
+
         let [prefix, suffix, separator] = ["topic.prefix", "topic.suffix", "topic.separator"]
             .map(|key| config.string(key).to_owned());
         Ok(Self {
@@ -57,6 +58,7 @@ impl Topics {
         {
             return Arc::clone(topic);
         }
+
         let namespace = Namespace::new(database, collection);
         let name = namespace.to_string();
         let template = self
@@ -72,6 +74,7 @@ impl Topics {
                 .text("*")
                 .map_or_else(|| self.join(vec![database, collection]), str::to_owned),
         };
+
         let topic: Arc<str> = self
             .join(vec![
                 self.prefix.as_str(),

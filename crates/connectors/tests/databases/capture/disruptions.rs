@@ -63,6 +63,7 @@ impl System for Numbers {
                 &[more, &[("connection.url", url.as_str())]].concat(),
             )
         };
+
         match self.connector {
             Connector::Capture => settings(&self.database, &[("database.port", &port)]),
             Connector::Source => jdbc(&[("mode", "incrementing")]),
@@ -89,6 +90,7 @@ impl System for Numbers {
             let before = self.database.rows("SELECT NOW()").await;
             until(async || self.database.rows("SELECT NOW()").await != before).await;
         }
+
         match disruption {
             Restore => parts(&self.database).0.restore(),
             Recreate => self.create_table().await,
@@ -165,6 +167,7 @@ async fn check(
         database,
     };
     system.create_table().await;
+
     let outcome = match connector {
         Connector::Capture => {
             check_source_disruption(plugin(&system.settings()), &mut system, disruption, moment)
@@ -177,6 +180,7 @@ async fn check(
             check_sink_disruption(&runner::sink_plugin(), &mut system, disruption, moment).await
         }
     };
+
     let is_expected = match (connector, disruption) {
         // The slot is taken until the server's `wal_sender_timeout` ends the old connection.
         (Connector::Capture, Silence) if let Outcome::Stopped(reason) = &outcome => {
@@ -221,6 +225,7 @@ async fn another_history_is_noticed(which: Which) {
             }
         }
     }
+
     check(
         which,
         Database::on(server).await,

@@ -90,12 +90,14 @@ async fn an_accepted_loss_brings_back_no_row_that_was_deleted_in_the_gap() {
             database
                 .run("CREATE TABLE other (id int PRIMARY KEY)")
                 .await;
+
             let (Capture { offsets, task, .. }, settings) = started(&database, &[FILTERED]).await;
             drop(task);
             let before = "INSERT INTO t VALUES (2), (3); DELETE FROM t WHERE id = 1; INSERT INTO other VALUES (1)";
             for sql in [before, gap, "DELETE FROM t WHERE id = 2; DELETE FROM other"] {
                 database.run(sql).await;
             }
+
             let mut capture = Capture::start(&settings, &offsets)
                 .await
                 .accept_loss(&settings, "no longer has")
@@ -104,6 +106,7 @@ async fn an_accepted_loss_brings_back_no_row_that_was_deleted_in_the_gap() {
                 capture.poll().await.unwrap();
                 capture = Capture::start(&settings, &capture.offsets).await;
             }
+
             let expected = ["t d 1", "t -", "other c 1", "other d 1", "other -", "t r 3"];
             assert_eq!(capture.until_line("t r 3").await, expected, "{gap}");
             let progress = capture.task.progress();
@@ -141,6 +144,7 @@ async fn a_promoted_standby_that_lagged_is_a_loss() {
     standby
         .run("INSERT INTO t SELECT generate_series(10000, 30000)")
         .await;
+
     let error = Capture::start(&settings(&standby, &[]), &capture.offsets)
         .await
         .failure()
@@ -169,6 +173,7 @@ async fn the_status_names_columns_whose_copy_would_differ() {
             "`public.t.n` becomes the column's default, unless value.converter.ignore.default",
         )
         .await;
+
     let progress = capture.task.progress();
     assert!(
         progress.lag_time.is_some()
@@ -187,6 +192,7 @@ async fn a_table_that_is_added_to_an_unfinished_snapshot_is_read(which: Which) {
             ))
             .await;
     }
+
     let mut from = SourceOffsets::new();
     for (tables, expected) in [
         ("NS.[bt]", &["b r 1", "b r 2", "t r 1"][..]),
@@ -204,6 +210,7 @@ async fn a_table_that_is_added_to_an_unfinished_snapshot_is_read(which: Which) {
         assert_eq!(capture.until_line(expected.last().unwrap()).await, expected);
         from = capture.offsets;
     }
+
     assert!(
         from.values().all(|offset| !offset.contains_key("snapshot")),
         "{from:?}"
@@ -220,6 +227,7 @@ async fn a_server_that_does_not_log_the_tables_is_refused_on_mariadb() {
     )
     .await;
     database.run(TABLE).await;
+
     let settings = settings(&database, &[]);
     assert!(
         Capture::start(&settings, &SourceOffsets::new())
@@ -229,6 +237,7 @@ async fn a_server_that_does_not_log_the_tables_is_refused_on_mariadb() {
             .to_string()
             .contains("binlog_do_db")
     );
+
     let mut lenient = settings.clone();
     lenient.insert(
         "event.processing.failure.handling.mode".to_owned(),
@@ -241,12 +250,14 @@ async fn a_server_that_does_not_log_the_tables_is_refused_on_mariadb() {
     database
         .run("CREATE DATABASE other; CREATE TABLE other.t (id int PRIMARY KEY)")
         .await;
+
     let mut unfiltered = settings.clone();
     unfiltered.remove("database.include.list");
     Capture::new(&unfiltered)
         .await
         .until_warning("binlog_do_db")
         .await;
+
     let port = parts(&database).0.port;
     let (command, key) = if setup::mysqld().is_some() {
         ("REPLICATION SOURCE", "source")
@@ -371,6 +382,7 @@ async fn incremental_snapshots_take_keys_of_each_type_on_mariadb() {
         ),
         ("set('я', 'b', 'a') CHARACTER SET koi8r", "'я,b'", "'a'"),
     ];
+
     let mut updates = String::new();
     for (index, (kind, first, second)) in keys.iter().enumerate() {
         database.run(&format!("CREATE TABLE t{index} (k {kind} NOT NULL DEFAULT {first} PRIMARY KEY, n int, v int); INSERT INTO t{index} VALUES ({first}, 1, 0), ({second}, 2, 0)")).await;
@@ -378,6 +390,7 @@ async fn incremental_snapshots_take_keys_of_each_type_on_mariadb() {
             "UPDATE t{index} SET v = v + 1 WHERE n = 1 AND NEW.type = 'snapshot-window-close';"
         );
     }
+
     // The trigger changes a row between the query of each chunk and its second watermark.
     database.run(&format!("CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32), data text); CREATE TRIGGER race BEFORE INSERT ON signals FOR EACH ROW BEGIN {updates} END")).await;
     let more = [
@@ -395,10 +408,12 @@ async fn incremental_snapshots_take_keys_of_each_type_on_mariadb() {
     capture
         .until(|record| line(record).starts_with("signals c"))
         .await;
+
     let deadline = Instant::now() + TIMEOUT;
     while format!("{:?}", capture.offsets).contains("incremental") {
         capture.go_on(deadline).await.unwrap();
     }
+
     let reads: Vec<_> = lines(&capture.ahead)
         .into_iter()
         .filter(|line| line.contains(" r "))
@@ -436,10 +451,12 @@ async fn check_divergence(database: &Database, more: &[(&str, &str)], cases: &[(
         for sql in *statements {
             database.run(sql).await;
         }
+
         database.run(&format!("INSERT INTO t VALUES ({id})")).await;
         capture = Capture::start(&lenient, &offsets).await;
         capture.commits = false;
         capture.until_line(&format!("t c {id}")).await;
+
         let warnings = capture.task.progress().warnings.concat();
         assert!(
             warnings.contains(reason) && warnings.is_empty() == reason.is_empty(),
@@ -491,6 +508,7 @@ async fn partitions_that_come_or_go_with_rows_are_noticed() {
         ),
         (&["DROP TABLE parts_1"], "gives no events"),
     ];
+
     let by_root = [
         ("publish.via.partition.root", "true"),
         ("table.include.list", "public.(t|parts)"),
@@ -547,6 +565,7 @@ async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
     database
         .run(&(0..501).map(create).collect::<String>())
         .await;
+
     let (mut capture, settings) = started(
         &database,
         &[("snapshot.include.collection.list", "public.t")],
@@ -554,6 +573,7 @@ async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
     .await;
     let swap =
         "ALTER TABLE a1 RENAME TO b; ALTER TABLE a2 RENAME TO a1; ALTER TABLE b RENAME TO a2;";
+
     for (id, sql, expected) in [(2, create(501).as_str(), false), (3, swap, true)] {
         let offsets = std::mem::take(&mut capture.offsets);
         drop(capture);

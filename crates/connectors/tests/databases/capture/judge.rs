@@ -194,12 +194,14 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
             steps.next().unwrap()
         ))
         .await;
+
     let settings = settings(&database, more);
     let name = parts(&database).1;
     let mut debezium = Debezium::start(&settings, None);
     let mut capture = Capture::new(&settings).await;
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
+
     for (number, step) in (0..).zip([""].into_iter().chain(steps)) {
         if number > 0 {
             database.run(step).await;
@@ -214,6 +216,7 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
         );
         theirs.extend(debezium.iter_mut().flat_map(Debezium::until_marker));
     }
+
     let lines: Vec<Json> = ours
         .iter()
         .map(|record| describe_all(record, &settings))
@@ -226,10 +229,12 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
     if debezium.take().is_some() {
         fs::write(&recorded, stable(&theirs, name)).unwrap();
     }
+
     let mut expected = fs::read_to_string(&recorded).unwrap();
     for (_, their_text, our_text) in DIFFERENCES.iter().filter(|(of, ..)| *of == script) {
         expected = expected.replace(their_text, our_text);
     }
+
     let found = stable(&lines, name);
     let parse = |text: &str| {
         text.lines()
@@ -238,6 +243,7 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
     };
     let mut differences = Vec::new();
     compare("", &parse(&expected), &parse(&found), &mut differences);
+
     for (index, (theirs, ours)) in theirs.iter().zip(&lines).enumerate() {
         compare(
             &format!("the position of /{index}"),
@@ -246,6 +252,7 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
             &mut differences,
         );
     }
+
     assert!(
         differences.is_empty(),
         "Debezium and we differ:\n{}",
@@ -275,6 +282,7 @@ async fn hand_over(settings: &Settings, theirs: &[Json], ours: &[SourceRecord]) 
         ..Capture::start(&Debezium::settings(settings), &from).await
     };
     let mut found = Vec::new();
+
     while found.len() < expected.len() {
         found.extend(
             capture
@@ -284,8 +292,10 @@ async fn hand_over(settings: &Settings, theirs: &[Json], ours: &[SourceRecord]) 
                 .map(|record| short(&describe(&record.record))),
         );
     }
+
     assert_eq!(found, expected, "after Debezium's offset");
     drop(capture);
+
     // For MySQL, Debezium would need its history of the schemas.
     if settings.contains_key("slot.name") {
         let mut debezium = Debezium::start(settings, Some(&json!(ours[at].offset))).unwrap();
@@ -340,6 +350,7 @@ fn position(line: &Json) -> Json {
         "thread",
         "server_id",
     ];
+
     if event["op"] == "r" {
         Json::Null
     } else {
@@ -362,6 +373,7 @@ fn stable(lines: &[Json], database: &str) -> String {
                 let is_transaction =
                     entries.contains_key("total_order") || entries.contains_key("status");
                 let is_source = entries.contains_key("connector");
+
                 // Our snapshots have no transaction id.
                 entries
                     .get_mut("txId")
@@ -377,6 +389,7 @@ fn stable(lines: &[Json], database: &str) -> String {
                     }
                     clean(value, seen);
                 }
+
                 if let Some(fields) = entries
                     .get_mut("fields")
                     .filter(|fields| !seen.insert(fields.to_string()))
@@ -387,6 +400,7 @@ fn stable(lines: &[Json], database: &str) -> String {
             _ => {}
         }
     }
+
     let mut seen = HashSet::new();
     let line = |line: &Json| {
         let mut line: Json =
@@ -402,6 +416,7 @@ fn stable(lines: &[Json], database: &str) -> String {
                 tables.sort_by_key(Json::to_string);
             }
         }
+
         line.sort_all_objects();
         clean(&mut line, &mut seen);
         format!("{line}\n")
@@ -480,10 +495,12 @@ impl Debezium {
             ("poll.interval.ms", "20"),
             ("max.batch.size", "2048"),
         ]));
+
         if ours.contains_key("slot.name") {
             settings.remove("database.connectionTimeZone");
             settings.remove("database.sessionVariables");
         }
+
         let mut java = Command::new("java");
         java.args([
             "-XX:TieredStopAtLevel=1",
@@ -499,6 +516,7 @@ impl Debezium {
         ));
         java.arg(json!(settings).to_string())
             .args(offset.map(Json::to_string));
+
         let mut child = java.stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         Some(Self(child, lines))

@@ -58,6 +58,7 @@ impl Worker {
             ),
         )
         .unwrap();
+
         let log = fs::File::options()
             .create(true)
             .append(true)
@@ -136,6 +137,7 @@ async fn the_copy_ends_equal(kind: Kind) {
             rows.join(",")
         ))
         .await;
+
     let tables = "CREATE TABLE items (id int PRIMARY KEY, version int); CREATE TABLE events (id int, version int, __op text, __deleted text,
         __connect_topic text, __connect_partition int, __connect_offset bigint, PRIMARY KEY (__connect_topic, __connect_partition, __connect_offset))";
     target.run(tables).await;
@@ -153,6 +155,7 @@ async fn the_copy_ends_equal(kind: Kind) {
             .parse::<usize>()
             .unwrap()
     };
+
     let log = || fs::read_to_string(folder.path().join("log")).unwrap();
     let wait_for = async |holds: &mut dyn FnMut(usize, bool) -> bool| {
         let started = Instant::now();
@@ -172,6 +175,7 @@ async fn the_copy_ends_equal(kind: Kind) {
             sleep(Duration::from_millis(200)).await;
         }
     };
+
     let harm = async {
         let mut worker = Worker::start(&broker, folder.path());
         let own = [
@@ -187,6 +191,7 @@ async fn the_copy_ends_equal(kind: Kind) {
         worker
             .put("copy", sink_settings(&target, DEBEZIUM, &copy))
             .await;
+
         let events = [
             ("topics", topic.as_str()),
             ("pk.mode", "kafka"),
@@ -205,6 +210,7 @@ async fn the_copy_ends_equal(kind: Kind) {
             )
             .await;
         worker.put("source", settings(&source, &own)).await;
+
         let mut read_at_kills = Vec::new();
         for kill in 0..20 {
             // The first half of the kills meets the snapshot, and the second half the log.
@@ -217,6 +223,7 @@ async fn the_copy_ends_equal(kind: Kind) {
                     .await;
                 wait_for(&mut |_, _| log().contains("the snapshot is complete")).await;
             }
+
             let before = count("").await;
             wait_for(&mut |events, _| events > before).await;
             read_at_kills.push(count("WHERE __op = 'r'").await);
@@ -230,9 +237,11 @@ async fn the_copy_ends_equal(kind: Kind) {
                 });
             }
         }
+
         is_done.store(true, Ordering::Relaxed);
         (worker, read_at_kills)
     };
+
     let ((_worker, read_at_kills), ()) = tokio::join!(harm, write(&source, &is_done));
     wait_for(&mut |_, is_equal| is_equal).await;
     let read = count("WHERE __op = 'r'").await;
@@ -242,6 +251,7 @@ async fn the_copy_ends_equal(kind: Kind) {
         [""; 0],
         "rows with repeated events"
     );
+
     let starts = log().matches("the snapshot reads the table").count();
     assert!(
         starts > 1,

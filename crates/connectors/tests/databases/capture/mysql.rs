@@ -110,6 +110,7 @@ async fn a_session_that_logs_no_whole_rows_fails_the_task_on_mariadb() {
         database
             .run(&format!("{NOTES} CREATE TABLE other SELECT 1 AS id"))
             .await;
+
         let more = [
             ("snapshot.mode", "no_data"),
             ("table.include.list", "NS.notes"),
@@ -121,6 +122,7 @@ async fn a_session_that_logs_no_whole_rows_fails_the_task_on_mariadb() {
                 "SET SESSION {variable}; UPDATE other JOIN notes USING (id) SET note = 'b'"
             ))
             .await;
+
         let error = capture.failure().await.to_string();
         assert!(error.contains(expected), "{error}");
         database.run("INSERT INTO notes VALUES (2, 'c')").await;
@@ -155,6 +157,7 @@ async fn the_log_has_the_values_that_a_snapshot_has_on_mariadb() {
             "SET binlog_transaction_compression = ON;",
         ),
     };
+
     let columns = format!(
         "y year, n int unsigned, g point, w varchar(9) CHARACTER SET utf16, e enum('é', 'a,b') CHARACTER SET latin1, l text CHARACTER SET latin1,
          f float, z int(6) zerofill, d decimal(5,5), t time(1), t4 time(4), long_char char(255) CHARACTER SET utf8mb4, big mediumtext,
@@ -164,17 +167,20 @@ async fn the_log_has_the_values_that_a_snapshot_has_on_mariadb() {
         "0, 4294967295, POINT(1, 2), 'ü😀', 'é', 'Ÿ', 1.2345678, 42, -0.00100, '-00:00:00.1', '-12:34:56.7891', 'c', REPEAT('x', 700000), '中a', 'Ж', 'a', {own_values}"
     );
     database.run(&format!("CREATE TABLE t (id int PRIMARY KEY, {columns}) ENGINE = InnoDB; INSERT INTO t VALUES (1, {values})")).await;
+
     let mut capture = Capture::new(&settings(&database, &[])).await;
     // The event of the update is larger than `max_allowed_packet`.
     database
         .run(&format!("{session} UPDATE t SET id = 2"))
         .await;
+
     let records = capture
         .until(|record| line(record).starts_with("t d"))
         .await;
     let [read, deleted] = [(0, "after"), (1, "before")]
         .map(|(index, side)| records[index].record.value.get(side).unwrap());
     assert_eq!(read.fields().count(), deleted.fields().count());
+
     for ((name, read), (_, deleted)) in read.fields().zip(deleted.fields()) {
         assert!(
             read.value == deleted.value && read.schema == deleted.schema,
@@ -195,6 +201,7 @@ async fn definitions_and_tables_without_transactions_have_events_on_mariadb() {
     ];
     let mut capture = Capture::new(&settings(&database, &more)).await;
     database.run("TRUNCATE notes; CREATE TABLE plain (n int) ENGINE = MyISAM; INSERT INTO plain VALUES (1); INSERT INTO plain VALUES (2)").await;
+
     let records = capture.until(|record| line(record) == "plain c 2").await;
     assert_eq!(
         lines(&records),
@@ -227,6 +234,7 @@ async fn the_changes_of_other_sources_are_left_out_on_mariadb() {
             "SET gtid_next = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1'",
         ),
     };
+
     let from = Capture::new(&settings(&database, &[("snapshot.mode", "no_data")]))
         .await
         .offsets;
@@ -234,6 +242,7 @@ async fn the_changes_of_other_sources_are_left_out_on_mariadb() {
         .run(&format!("{session}; INSERT INTO notes VALUES (2, 'b')"))
         .await;
     database.run("INSERT INTO notes VALUES (3, 'c')").await;
+
     for (filters, count) in [("true", 1), ("false", 2)] {
         let more = [
             ("gtid.source.excludes", other),
@@ -248,6 +257,7 @@ async fn the_changes_of_other_sources_are_left_out_on_mariadb() {
             count
         );
     }
+
     if setup::mysqld().is_none() {
         database.run("CREATE TABLE history (n int) WITH SYSTEM VERSIONING; CREATE TABLE packed (note text COMPRESSED)").await;
         let problems = check(&settings(&database, &[])).await;

@@ -29,6 +29,7 @@ async fn the_slot_follows_commits_only_and_also_while_the_tables_are_idle() {
         database(Which::Postgres).await,
     );
     database.run(NOTES).await;
+
     let mut capture = Capture {
         commits: false,
         ..Capture::new(&settings(&database, &[])).await
@@ -40,6 +41,7 @@ async fn the_slot_follows_commits_only_and_also_while_the_tables_are_idle() {
         ["notes r 1,a", "notes c 2,b"]
     );
     busy.run(NOTES).await;
+
     let end = busy.rows("SELECT pg_current_wal_lsn() - '0/0'").await[0]
         .parse::<u64>()
         .unwrap();
@@ -51,6 +53,7 @@ async fn the_slot_follows_commits_only_and_also_while_the_tables_are_idle() {
     {
         capture.go_on(deadline).await.unwrap();
     }
+
     assert_eq!(slot(&database, "confirmed_flush_lsn").await, start);
     capture.task.delivered(&capture.offsets).await.unwrap();
     let committed = capture.offsets.values().next().unwrap()["lsn_commit"].to_string();
@@ -208,6 +211,7 @@ async fn snapshots_have_what_the_publication_has() {
         CREATE TABLE parts_0 PARTITION OF parts FOR VALUES WITH (MODULUS 1, REMAINDER 0); INSERT INTO parts VALUES (1);
         INSERT INTO notes VALUES (2, 'b'); CREATE TABLE unpublished AS SELECT 1";
     database.run(&format!("{NOTES} {tables}")).await;
+
     let named = settings(&database, &[("table.include.list", "public.parts")]);
     assert!(
         check(&named)
@@ -215,6 +219,7 @@ async fn snapshots_have_what_the_publication_has() {
             .contains("publish.via.partition.root=true")
     );
     database.run("CREATE PUBLICATION dbz_publication FOR TABLE notes (id) WHERE (id > 1), parts WITH (publish_via_partition_root)").await;
+
     let mut capture = Capture::new(&settings(&database, &[])).await;
     database
         .run("INSERT INTO notes VALUES (0, 'x'), (3, 'c'); INSERT INTO parts VALUES (2)")
@@ -244,6 +249,7 @@ async fn showing_the_first_records_creates_nothing() {
     let TaskPlugin::Source(create) = &plugin(&settings).task else {
         panic!("it is a source")
     };
+
     let mut task = create(
         &plugin(&settings)
             .connector
@@ -255,10 +261,12 @@ async fn showing_the_first_records_creates_nothing() {
     task.will_be_shown();
     task.start(&SourceOffsets::new()).await.unwrap();
     assert_eq!(task.examples().await.unwrap().len(), 1);
+
     let mut records = Vec::new();
     while !task.is_at_end() {
         records.extend(task.poll(ByteCount::mib(1)).await.unwrap());
     }
+
     assert_eq!(lines(&records), ["notes r 1,a"]);
     assert_eq!(
         [
@@ -305,6 +313,7 @@ async fn the_check_finds_what_the_log_would_lack() {
         database.run(problem.split_once("run: ").unwrap().1).await;
         assert_eq!(check(&settings(&database, &[more])).await, "");
     }
+
     assert!(
         check(&settings(
             &database,
@@ -324,6 +333,7 @@ async fn the_connector_sets_replica_identities() {
             "{NOTES} CREATE TABLE keyless (n int); CREATE TABLE indexed (n int NOT NULL UNIQUE)"
         ))
         .await;
+
     let settings = settings(
         &database,
         &[(
@@ -332,11 +342,13 @@ async fn the_connector_sets_replica_identities() {
         )],
     );
     assert_eq!(check(&settings).await, "");
+
     let mut capture = Capture::new(&settings).await;
     database
         .run("INSERT INTO keyless VALUES (1); DELETE FROM keyless")
         .await;
     capture.until_line("keyless d 1").await;
+
     let identities = "SELECT relreplident FROM pg_class WHERE relname IN ('indexed', 'keyless', 'notes') ORDER BY relname";
     assert_eq!(database.rows(identities).await, ["i", "f", "d"]);
 }

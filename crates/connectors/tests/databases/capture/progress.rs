@@ -12,6 +12,7 @@ async fn each_offset_in_the_log_resumes_behind_its_record(which: Which) {
     database
         .run(&format!("{NOTES} CREATE TABLE other (id int PRIMARY KEY)"))
         .await;
+
     let more = [
         ("max.batch.size", "1"),
         ("provide.transaction.metadata", "true"),
@@ -23,6 +24,7 @@ async fn each_offset_in_the_log_resumes_behind_its_record(which: Which) {
         ..Capture::new(&settings).await
     };
     database.run("BEGIN; INSERT INTO notes VALUES (1, 'a'), (2, 'b'); INSERT INTO other VALUES (1); UPDATE notes SET id = 3 WHERE id = 1; COMMIT").await;
+
     if which == Which::Postgres {
         // The transaction that begins first commits last, and `COPY` writes its rows at one position.
         let early = database.postgres().await;
@@ -33,11 +35,13 @@ async fn each_offset_in_the_log_resumes_behind_its_record(which: Which) {
         database.run("INSERT INTO notes VALUES (7, 'c')").await;
         early.batch_execute("COMMIT").await.unwrap();
     }
+
     database.run("INSERT INTO notes VALUES (9, 'end')").await;
     let all = capture
         .until(|record| line(record) == "notes c 9,end")
         .await;
     drop(capture);
+
     let counts = |records: &[connect::record::SourceRecord]| -> Vec<String> {
         let count = |it: &connect::record::SourceRecord| {
             it.record.value.get("transaction").map(|it| it.to_string())
@@ -47,6 +51,7 @@ async fn each_offset_in_the_log_resumes_behind_its_record(which: Which) {
             .map(|record| format!("{} {:?}", line(record), count(record)))
             .collect()
     };
+
     let resumable: Vec<_> = (0..all.len() - 1)
         .filter(|index| all[*index].offset.is_some())
         .collect();
@@ -77,17 +82,20 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
     if which == Which::Postgres {
         database.run("ALTER TABLE b REPLICA IDENTITY FULL").await;
     }
+
     let settings = settings(
         &database,
         &[("max.batch.size", "1"), ("tombstones.on.delete", "false")],
     );
     let mut capture = Capture::new(&settings).await;
     assert_eq!(capture.until_line("a r it's,2,old").await.len(), 1);
+
     let from = capture.offsets.clone();
     drop(capture);
     database
         .run("DELETE FROM a WHERE n = 2; UPDATE a SET note = 'new' WHERE k = 'x'; INSERT INTO b VALUES (3)")
         .await;
+
     let mut capture = Capture::start(&settings, &from).await;
     let mut records = capture
         .until(|record| line(record).starts_with("a r"))
@@ -97,6 +105,7 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
         .await;
     records.extend(capture.until(|record| line(record).contains("later")).await);
     assert!(line(&records[0]).starts_with("a d it's,2,"));
+
     let expected = [
         "a u x,1,new",
         "a r it's,10,old",
@@ -108,6 +117,7 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
         "a u y,1,later",
     ];
     assert_eq!(lines(&records[1..]), expected);
+
     // A table without a key is sent as a whole.
     assert_eq!(
         records[5..8]
@@ -129,6 +139,7 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
             rows.join(",")
         ))
         .await;
+
     let more = [
         ("snapshot.mode", "no_data"),
         ("table.include.list", "NS.notes"),
@@ -136,6 +147,7 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
         ("incremental.snapshot.chunk.size", "7"),
         ("max.batch.size", "3"),
     ];
+
     let settings = settings(&database, &more);
     let mut capture = Capture::new(&settings).await;
     let table = format!("{}.notes", namespace(&database));
@@ -143,6 +155,7 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
         r#"{{"data-collections": ["{table}"], "additional-conditions": [{{"data-collection": "{table}", "filter": "id < 50"}}]}}"#
     );
     database.run(&format!("INSERT INTO signals VALUES ('0', 'execute-snapshot', 'no JSON'), ('1', 'execute-snapshot', '{data}')")).await;
+
     let mut state = BTreeMap::new();
     let mut reads = Vec::new();
     let deadline = Instant::now() + TIMEOUT;
@@ -154,6 +167,7 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
             ))
             .await;
         capture.go_on(deadline).await.unwrap();
+
         for record in std::mem::take(&mut capture.ahead) {
             let row = record.record.value.get("after").unwrap();
             let [id, note] = ["id", "note"]
@@ -164,6 +178,7 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
             );
             reads.extend(line(&record).starts_with("notes r").then_some(id));
         }
+
         if state.len() == 50 && !format!("{:?}", capture.offsets).contains("incremental") {
             break;
         }
@@ -171,6 +186,7 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
             capture = Capture::start(&settings, &capture.offsets.clone()).await;
         }
     }
+
     assert!(
         state.keys().copied().eq(0..50) && reads.is_sorted_by(|a, b| a < b),
         "{reads:?}"
@@ -188,6 +204,7 @@ async fn old_changes_keep_the_columns_of_their_time(which: Which) {
     } else {
         "MODIFY note varchar(20) NOT NULL"
     };
+
     for sql in [
         "INSERT INTO notes VALUES (1, NULL)",
         "UPDATE notes SET note = 'a'",
@@ -197,6 +214,7 @@ async fn old_changes_keep_the_columns_of_their_time(which: Which) {
     ] {
         database.run(sql).await;
     }
+
     let records = Capture::start(&settings, &from)
         .await
         .until(|record| line(record) == "gone c 5")
@@ -206,6 +224,7 @@ async fn old_changes_keep_the_columns_of_their_time(which: Which) {
         ["notes c 1,null", "notes u 1,a", "notes c 2,b,3", "gone c 5"]
     );
     assert_eq!(records[3].record.key.to_string(), "Struct{id=5}");
+
     for value in records.iter().map(|record| &record.record.value) {
         value
             .schema
@@ -227,6 +246,7 @@ async fn a_value_that_does_not_fit_is_a_bad_record(which: Which) {
     database
         .run(&format!("CREATE TABLE t (id int PRIMARY KEY, n {kind})"))
         .await;
+
     let strict = settings(&database, &[("snapshot.mode", "no_data")]);
     let mut capture = Capture {
         commits: false,
@@ -237,6 +257,7 @@ async fn a_value_that_does_not_fit_is_a_bad_record(which: Which) {
             "INSERT INTO t VALUES (1, NULL), (2, {value}), (3, NULL)"
         ))
         .await;
+
     let mut error = capture.failure().await;
     assert!(
         error
@@ -245,12 +266,14 @@ async fn a_value_that_does_not_fit_is_a_bad_record(which: Which) {
             && error.take_record().is_some(),
         "{error}"
     );
+
     let before = capture.offsets.clone();
     assert_eq!(
         capture.until_line("t c 3,null").await,
         ["t c 1,null", "t c 3,null"]
     );
     drop(capture);
+
     let lenient = settings(
         &database,
         &[("event.converting.failure.handling.mode", "warn")],
@@ -272,6 +295,7 @@ async fn snapshot_modes_and_heartbeats(which: Which) {
             "{NOTES} INSERT INTO notes VALUES (1, 'a'), (2, 'b')"
         ))
         .await;
+
     let query = format!(
         "snapshot.select.statement.overrides.{}.notes",
         namespace(&database)
@@ -283,6 +307,7 @@ async fn snapshot_modes_and_heartbeats(which: Which) {
     ];
     let mut capture = Capture::start(&settings(&database, &only), &SourceOffsets::new()).await;
     assert_eq!(capture.until_line("notes r 2,null").await.len(), 1);
+
     let beat = "UPDATE NS.notes SET note = 'beat' WHERE id = 2";
     let always = [
         ("snapshot.mode", "always"),

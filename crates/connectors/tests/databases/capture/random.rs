@@ -46,6 +46,7 @@ impl Run {
         let delete = format!("DELETE FROM {table} WHERE id = {id}");
         let choice = self.random.random_range(0..100);
         println!("step {version}: {choice} on {table} {id} {other}");
+
         let sql = match choice {
             0..20 => {
                 format!(
@@ -165,6 +166,7 @@ impl Run {
             self.copy.clear();
             self.restart().await;
         }
+
         for SourceRecord { record, .. } in std::mem::take(&mut self.capture.ahead) {
             let table = record
                 .topic
@@ -175,10 +177,12 @@ impl Run {
                 .next()
                 .unwrap()
                 .to_owned();
+
             // Heartbeats keep the polls short.
             let Some(id) = record.key.get("id") else {
                 continue;
             };
+
             let key = (table, id.value.as_i64().unwrap());
             match record
                 .value
@@ -196,10 +200,12 @@ impl Run {
         self.database
             .run(&format!("UPDATE marks SET version = {}", self.version))
             .await;
+
         // A new task compares the publication at once.
         if self.may_lose && self.which == Which::Postgres {
             self.restart().await;
         }
+
         let deadline = Instant::now() + TIMEOUT;
         // The number of polls depends on timing, and must not change the later steps of a seed.
         let mut commits = StdRng::seed_from_u64(self.random.random());
@@ -209,6 +215,7 @@ impl Run {
             self.capture.commits = commits.random_bool(0.5);
             self.poll(deadline).await;
         }
+
         for table in TABLES {
             let rows = self.copy.iter().filter(|((name, _), _)| name == table);
             let rows: Vec<_> = rows

@@ -86,6 +86,7 @@ async fn a_signal_from_kafka_is_obeyed_once_and_needs_no_table(which: Which) {
             ))
             .await;
         capture.go_on(deadline).await.unwrap();
+
         let is_reading = capture
             .ahead
             .iter()
@@ -102,6 +103,7 @@ async fn a_signal_from_kafka_is_obeyed_once_and_needs_no_table(which: Which) {
             );
             reads.extend(line(&record).starts_with("notes r").then_some(id));
         }
+
         if state.len() == 40 {
             break;
         }

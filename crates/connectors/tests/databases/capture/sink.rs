@@ -29,6 +29,7 @@ pub(super) fn sink_settings(target: &Database, class: &str, more: &[(&str, &str)
         ]
         .concat(),
     );
+
     for (key, value) in target.settings() {
         settings.insert(
             if class == DEBEZIUM {
@@ -79,6 +80,7 @@ async fn a_table_that_the_sink_creates_stays_equal_in_postgres() {
         gen_random_uuid(), '{\"a\": [1]}', '000000101', '\\x00ff', '{1,NULL}', NULL, repeat('x', 3000));
         INSERT INTO t (id, big, tsz) VALUES (2, '', '-infinity'), (3, '', NULL); CREATE TABLE u (id int PRIMARY KEY); INSERT INTO u VALUES (1)";
     source.run(table).await;
+
     let mut capture = Capture::new(&settings(&source, &[("skipped.operations", "none")])).await;
     let mut records = capture.until(|record| line(record) == "u r 1").await;
     source.run("UPDATE t SET p = 3 WHERE id = 1; UPDATE t SET id = 4 WHERE id = 2; DELETE FROM t WHERE id = 3; TRUNCATE u; INSERT INTO u VALUES (2)").await;
@@ -93,6 +95,7 @@ async fn a_table_that_the_sink_creates_stays_equal_in_postgres() {
         &records,
     )
     .await;
+
     for table in ["t", "u"] {
         let rows = async |database: &Database, prefix| {
             database
@@ -124,6 +127,7 @@ async fn each_class_takes_events_without_schemas() {
             Data::schemaless(value),
         )
     };
+
     let events = [
         event("r", 1, "a"),
         event("c", 2, "b"),
@@ -161,6 +165,7 @@ async fn each_class_takes_events_without_schemas() {
             "1|c|NULL",
         ),
     ];
+
     for (class, more, expected) in cases {
         let target = Database::new(Which::Sqlite).await;
         target.run("CREATE TABLE t (id int PRIMARY KEY, name text, secret text); CREATE TABLE audit (id int PRIMARY KEY, op text)").await;
@@ -186,6 +191,7 @@ async fn the_manuals_example_keeps_a_copy_equal() {
     let source = database(Which::Postgres).await;
     let target = Database::new(Which::Sqlite).await;
     source.run("CREATE TABLE customers (id int PRIMARY KEY, name text DEFAULT 'x'); INSERT INTO customers VALUES (1, 'Ada'), (2, 'Bob')").await;
+
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let folder = tempfile::tempdir().unwrap();
     let worker = pairs(&[
@@ -195,6 +201,7 @@ async fn the_manuals_example_keeps_a_copy_equal() {
             &folder.path().join("offsets").display().to_string(),
         ),
     ]);
+
     let connect = Connect::start(CATALOGUE.clone(), &worker).unwrap();
     for body in MANUAL
         .split("-d '")
@@ -218,11 +225,13 @@ async fn the_manuals_example_keeps_a_copy_equal() {
                     .map(|(key, value)| (key.to_owned(), value)),
             );
         }
+
         connect
             .put(request["name"].as_str().unwrap(), config)
             .await
             .unwrap();
     }
+
     let has = async |rows: &[&str]| {
         !target.rows("SELECT 1 FROM sqlite_master").await.is_empty()
             && target.rows("SELECT * FROM shop_public_customers").await == rows
@@ -249,6 +258,7 @@ async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &s
     } else {
         ""
     };
+
     for database in [&source, &target] {
         database
             .run(&format!(
@@ -257,6 +267,7 @@ async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &s
             ))
             .await;
     }
+
     let values: Vec<_> = columns.iter().map(|(_, value)| *value).collect();
     source
         .run(&format!(
@@ -264,6 +275,7 @@ async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &s
             values.join(", ")
         ))
         .await;
+
     let mut capture = Capture::new(&settings(&source, modes)).await;
     source.run("UPDATE t SET n = 1").await;
     let records = capture
@@ -278,6 +290,7 @@ async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &s
         &records,
     )
     .await;
+
     let copy = target.rows("SELECT * FROM t").await;
     let original = source.rows("SELECT * FROM t").await;
     for (copy, original) in copy[0].split('|').zip(original[0].split('|')) {
@@ -322,6 +335,7 @@ async fn columns_of_the_same_type_take_each_value_in_postgres() {
         ("numeric[]", &numbers),
         ("timestamp[]", &times),
     ];
+
     for mode in ["adaptive", "connect", "isostring"] {
         check_copies(Which::Postgres, &columns, &[("time.precision.mode", mode)]).await;
     }

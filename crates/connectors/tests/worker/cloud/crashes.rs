@@ -50,6 +50,7 @@ impl Worker {
             ),
         )
         .unwrap();
+
         let binary = std::env::var_os("MAINSTEM_BINARY").expect("the suite names the program");
         let log = fs::File::create(file.with_extension("log")).unwrap();
         let process = Command::new(binary)
@@ -103,6 +104,7 @@ impl Worker {
             {
                 return;
             }
+
             assert!(
                 started.elapsed() < TIMEOUT,
                 "{:?}",

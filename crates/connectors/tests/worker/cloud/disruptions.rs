@@ -139,6 +139,7 @@ impl Index {
         if call.method == "PUT" {
             self.meta = lines[0]["_meta"].clone();
         }
+
         let items: Vec<_> = lines
             .chunks_exact(2)
             .map(|pair| self.write(&pair[0], &pair[1]))
@@ -200,6 +201,7 @@ async fn each_sink_writes_all_new_records_or_stops() {
         )
         .await
     };
+
     let index = async || {
         Service::new(
             Index::start(&[("key.ignore", "true")]).await,
@@ -208,6 +210,7 @@ async fn each_sink_writes_all_new_records_or_stops() {
         )
         .await
     };
+
     let tree = async || {
         Service::new(
             realtime_server::start().await,
@@ -216,6 +219,7 @@ async fn each_sink_writes_all_new_records_or_stops() {
         )
         .await
     };
+
     let table = async || {
         Service::new(
             snowflake_server::start().await,
@@ -246,6 +250,7 @@ async fn a_sink_that_cannot_check_for_a_restore_says_so() {
             index.answer(call)
         }
     };
+
     let mut committed = CommittedPosition::default();
     committed.bookmark = Some("1".to_owned());
     for (plugin, key, more) in [

@@ -125,6 +125,7 @@ async fn keys_stay_in_their_collection_and_only_bad_records_are_rejected() {
         (json!("gone"), json!({"n": 9})),
         (json!("gone"), json!(null)),
     ];
+
     let rejected = task(&firestore_sink(), &settings("keys"))
         .await
         .put(&records(0, &batch))
@@ -159,6 +160,7 @@ async fn an_update_keeps_other_fields() {
         .await
         .starts_with("collection is `a/b`")
     );
+
     let batch = records(
         0,
         &[
@@ -214,6 +216,7 @@ async fn googles_library_reads_every_type() {
             .rejected,
         &[],
     );
+
     let expected = json!({"k": {
         "null": "None",
         "long": "9223372036854775807",

@@ -40,10 +40,12 @@ fn answer(service: &mut Service, call: &Call) -> Answer {
             json!({"access_token": format!("t{}", service.tokens), "expires_in": 3600}).to_string(),
         );
     }
+
     if service.tokens > 0 {
         assert_eq!(call.bearer(), format!("t{}", service.tokens));
     }
     assert_eq!(header("x-tenant"), "a:b");
+
     let status = service
         .statuses
         .pop_front()
@@ -77,6 +79,7 @@ async fn start(
             ("headers", "X-Tenant:a:b|Accept: */*"),
         ],
     );
+
     let more = with(Settings::new(), more)
         .into_iter()
         .map(|(key, value)| (key, value.replace("SERVER", &server)));
@@ -126,6 +129,7 @@ async fn an_outage_repeats_no_request_and_a_bad_record_holds_up_no_other() {
     for _ in 0..2 {
         assert!(task.put(&records).await.unwrap_err().is_retriable());
     }
+
     assert_rejected(
         &task.put(&records).await.unwrap().rejected,
         &[(2, "422 why")],
@@ -168,6 +172,7 @@ async fn a_refused_token_is_renewed_and_texts_are_shaped() {
         ("regex.patterns", "^~$"),
         ("regex.replacements", "${key}=~;"),
     ];
+
     let (service, settings) = start("/in", &[401], &more).await;
     let pairs = [
         (json!("$1"), json!("a")),
@@ -183,6 +188,7 @@ async fn a_refused_token_is_renewed_and_texts_are_shaped() {
             .rejected,
         &[],
     );
+
     let service = service.lock().unwrap();
     assert_eq!(
         (service.tokens, &service.taken[..]),
@@ -226,6 +232,7 @@ async fn the_settings_of_aiven_shape_the_requests() {
         ("http.headers.authorization", "Bearer t1"),
         ("batching.enabled", "true"),
     ];
+
     let mut records = records(
         0,
         &[json!("a"), json!({"n": 1}), json!(null), json!(0)].map(|value| (json!(null), value)),
@@ -234,6 +241,7 @@ async fn the_settings_of_aiven_shape_the_requests() {
         Schema::decimal(2),
         Value::Decimal(Box::new("12.34".parse().unwrap())),
     );
+
     for (format, decimal) in [("BASE64", "\"BNI=\""), ("NUMERIC", "12.34")] {
         let (service, settings) = start(
             "",
@@ -242,6 +250,7 @@ async fn the_settings_of_aiven_shape_the_requests() {
         )
         .await;
         service.lock().unwrap().tokens = 1;
+
         let reply = task(&http::aiven_sink(), &settings)
             .await
             .put(&records)
@@ -286,6 +295,7 @@ async fn a_lasting_500_is_an_outage() {
         ],
     )
     .await;
+
     let mut task = task(&http::sink(), &settings).await;
     assert!(
         task.put(&records(0, &vec![(json!(0), json!("a")); 20]))

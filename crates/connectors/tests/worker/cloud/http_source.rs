@@ -41,6 +41,7 @@ fn respond(feed: &mut Feed, call: &Call) -> Answer {
         feed.outage = feed.outage.saturating_sub(1);
         return (StatusCode::SERVICE_UNAVAILABLE, String::new());
     }
+
     let after: usize = call
         .query
         .get("after")
@@ -135,6 +136,7 @@ async fn dropped_tasks_resume_in_all_modes() {
         ("http.initial.offset", ""),
         ("http.next.page.json.pointer", "/link"),
     ];
+
     for (mode, more) in [
         (MODES[1], &in_body[..]),
         (MODES[2], &by_link[..]),
@@ -182,6 +184,7 @@ async fn validation_names_what_is_wrong() {
     let other = second.settings();
     service.write(0..1).await;
     assert_eq!(findings(&source(), &service.settings()).await, "");
+
     let foreign_link = [
         ("http.offset.mode", MODES[2]),
         ("http.request.parameters", ""),
@@ -222,6 +225,7 @@ async fn a_failing_entity_does_not_hold_up_the_others() {
     let TaskPlugin::Source(create) = source().task else {
         panic!("it is a source")
     };
+
     let config = source()
         .connector
         .definition

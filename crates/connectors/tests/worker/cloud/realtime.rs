@@ -35,6 +35,7 @@ async fn a_batch_has_the_effect_of_its_records_one_by_one() {
         ("again", json!(null)),
         ("again", json!({"y": 2})),
     ];
+
     let batch = records(0, &changes.map(|(key, value)| (json!(key), value)));
     for mode in ["set", "update", "push"] {
         let mut results: Vec<Value> = Vec::new();
@@ -46,6 +47,7 @@ async fn a_batch_has_the_effect_of_its_records_one_by_one() {
             }
             results.push(server.lock().unwrap().root["shop"]["orders"].clone());
         }
+
         assert!(
             results.iter().all(|result| *result == results[0]),
             "{mode}: {results:?}"
@@ -79,6 +81,7 @@ async fn only_bad_records_are_rejected() {
         (json!("d"), json!("refuse me")),
         (json!("e"), json!({"n": 5})),
     ];
+
     let batch = records(0, &batch);
     let mut task = task(&realtime_sink(), &settings).await;
     for status in [
@@ -88,6 +91,7 @@ async fn only_bad_records_are_rejected() {
         server.lock().unwrap().outage = Some(status);
         assert!(task.put(&batch).await.unwrap_err().is_retriable());
     }
+
     server.lock().unwrap().outage = None;
     for logins in [1, 2] {
         let rejected = task.put(&batch).await.unwrap().rejected;

@@ -51,6 +51,7 @@ impl Database {
         if let Some(status) = self.outage {
             return error(status, "try later");
         }
+
         if call.path == "/token" {
             let claims = support::verified_claims(&support::form(&call.body)["assertion"])
                 .unwrap_or_default();
@@ -65,6 +66,7 @@ impl Database {
                 json!({"access_token": token, "expires_in": 3599}).to_string(),
             );
         }
+
         if ![token.as_str(), "owner"].contains(&call.bearer()) {
             return error(StatusCode::UNAUTHORIZED, "Unauthorized request.");
         }
@@ -75,21 +77,25 @@ impl Database {
         else {
             return error(StatusCode::BAD_REQUEST, "no such database");
         };
+
         if call.method == "GET" {
             return (
                 StatusCode::OK,
                 self.root.pointer(base).unwrap_or(&Value::Null).to_string(),
             );
         }
+
         assert_eq!(
             (call.method.as_str(), call.query["print"].as_str()),
             ("PATCH", "silent")
         );
+
         let update: serde_json::Map<String, Value> = serde_json::from_str(&call.body).unwrap();
         let has_ancestor = |path: &String| {
             path.match_indices('/')
                 .any(|(end, _)| update.contains_key(&path[..end]))
         };
+
         // The text `refuse me` stands for a rule that the connector does not know.
         if update
             .keys()
@@ -98,6 +104,7 @@ impl Database {
         {
             return error(StatusCode::BAD_REQUEST, "Invalid data");
         }
+
         for (path, value) in update {
             set(
                 &mut self.root,

@@ -113,6 +113,7 @@ async fn the_settings_of_aiven_choose_ids_and_indexes() {
             [expected]
         );
     }
+
     assert!(
         opensearch_sink()
             .connector
@@ -138,6 +139,7 @@ async fn versions_of_an_earlier_topic_are_a_loss_and_then_give_way() {
         task.put(&records(offset, &[(json!("a"), json!({"n": offset}))]))
             .await
     };
+
     let mut accepted = AcceptedLosses::default();
     write("old", 9, &accepted).await.unwrap();
     write("old", 8, &accepted).await.unwrap();
@@ -159,6 +161,7 @@ async fn skipped_documents_and_placeholders_leave_a_trace() {
             (json!("b"), json!({"n": "two"})),
         ],
     );
+
     let mut inserts = task(
         &sink(),
         &Index::start(&[("behavior.on.malformed.documents", "warn")])
@@ -169,6 +172,7 @@ async fn skipped_documents_and_placeholders_leave_a_trace() {
     inserts.put(&batch).await.unwrap();
     assert_eq!(inserts.progress().dropped_records, 1);
     assert!(inserts.progress().warnings[0].contains("`text`"));
+
     let (index, settings) = Index::start(&[("write.method", "upsert")]).await;
     task(&sink(), &settings).await.put(&batch).await.unwrap();
     assert_eq!(
@@ -197,6 +201,7 @@ async fn versions_of_a_lost_log_end_are_a_loss_and_then_give_way() {
             .await
             .map(|_| task.progress().warnings)
     };
+
     let mut accepted = AcceptedLosses::default();
     assert!(write(9, false, &accepted).await.unwrap().is_empty());
     assert!(write(3, false, &accepted).await.unwrap()[0].contains("restored from a backup"));
@@ -243,6 +248,7 @@ async fn a_passing_failure_leaves_no_warning_and_hides_no_restore() {
             },
         )
     };
+
     for failure in [
         StatusCode::TOO_MANY_REQUESTS,
         StatusCode::BAD_GATEWAY,
@@ -259,10 +265,12 @@ async fn a_passing_failure_leaves_no_warning_and_hides_no_restore() {
             failure == StatusCode::FORBIDDEN
         );
         *status.lock().unwrap() = StatusCode::OK;
+
         // Another topic of the index makes its check due.
         committed.bookmark = Some("new: orders".to_owned());
         task.restore(&client::TopicPartition::new("returns", 0), &committed);
         task.put(&[]).await.unwrap();
+
         let warnings = task.progress().warnings;
         assert!(
             matches!(&warnings[..], [only] if only.contains("deleted or restored")),

@@ -54,6 +54,7 @@ async fn rows_have_columns_or_content() {
         key: "tries".into(),
         value: Data::schemaless(Value::Int32(3)),
     });
+
     let classic = with(
         settings.clone(),
         &[
@@ -62,11 +63,13 @@ async fn rows_have_columns_or_content() {
             ("behavior.on.null.values", "IGNORE"),
         ],
     );
+
     for (plugin, settings) in [(sink(), settings), (classic_sink(), classic)] {
         let mut task = task(&plugin, &settings).await;
         task.put(&batch).await.unwrap();
         settle(&mut *task).await;
     }
+
     let value = json!({"price": 12.5, "day": "2024-05-01", "at": "9999-12-31T23:59:59.000Z", "image": "00ff"});
     let mut row = value.clone();
     row["RECORD_METADATA"] = json!({"topic": "orders", "partition": 0, "offset": 7, "CreateTime": 1_700_000_000_000_i64, "key": "k", "headers": {"tries": "3"}});
@@ -110,6 +113,7 @@ async fn tables_and_pipes_of_the_user_are_used() {
         .insert("orders".to_owned(), "MASKED".to_owned());
     task.put(&batch).await.unwrap();
     settle(&mut *task).await;
+
     let server = server.lock().unwrap();
     assert_eq!(
         ["orders", "MASKED"].map(|name| server.tables[name].len()),
@@ -128,6 +132,7 @@ async fn no_row_passes_a_rejected_record_before_the_worker_has_dealt_with_it() {
         json!({"n": "x".repeat(4_000_000)}),
         json!({"n": 4}),
     ];
+
     let mut task = task(&sink(), &settings).await;
     let reply = task
         .put(&records(0, &values.map(|value| (json!(null), value))))
@@ -141,12 +146,14 @@ async fn no_row_passes_a_rejected_record_before_the_worker_has_dealt_with_it() {
             (3, "Snowflake takes 4000000"),
         ],
     );
+
     for durable in [0, 1, 1] {
         assert_eq!(
             task.flush().await.unwrap(),
             Durable::Before([(partition(), durable)].into())
         );
     }
+
     assert_eq!(server.lock().unwrap().numbers(), [0]);
     settle(&mut *task).await;
     assert_eq!(server.lock().unwrap().numbers(), [0, 4]);
@@ -167,6 +174,7 @@ async fn outages_expired_tokens_and_lost_responses_are_no_bad_records() {
         server.lock().unwrap().outage = Some(status);
         assert!(task.put(&batch(1)).await.unwrap_err().is_retriable());
     }
+
     server.lock().unwrap().outage = None;
     assert!(task.put(&batch(1)).await.unwrap().rewind.is_empty());
     server.lock().unwrap().token_generation += 1;
@@ -246,6 +254,7 @@ async fn keys_work_as_people_paste_them_and_mistakes_name_their_setting() {
     };
     let check =
         async |more: &[(&str, &str)]| findings(&sink(), &with(settings.clone(), more)).await;
+
     for key in [
         bare(&KEYS.private),
         KEYS.private.replace('\n', "\r\n"),
@@ -256,6 +265,7 @@ async fn keys_work_as_people_paste_them_and_mistakes_name_their_setting() {
             ""
         );
     }
+
     for key in [bare(&KEYS.encrypted), KEYS.encrypted.clone()] {
         assert_eq!(check(&[(KEY, &key), (PASSPHRASE, "secret")]).await, "");
         assert!(check(&[(KEY, &key)]).await.contains("passphrase"));
@@ -265,6 +275,7 @@ async fn keys_work_as_people_paste_them_and_mistakes_name_their_setting() {
                 .contains("passphrase")
         );
     }
+
     assert!(
         check(&[(KEY, &KEYS.foreign)])
             .await
@@ -314,6 +325,7 @@ async fn a_plain_token_counts_unless_the_log_was_truncated() {
             .rewind,
         [(partition(), 8)].into()
     );
+
     let mut last = task(&sink(), &settings).await;
     let mut committed = CommittedPosition::default();
     committed.is_truncated = true;
@@ -344,6 +356,7 @@ async fn rows_that_do_not_fit_are_bad_records_on_the_client_side() {
         .unwrap()
         .tables
         .insert("orders".to_owned(), Vec::new());
+
     let settings = with(settings, &[("snowflake.validation", "client_side")]);
     let values = [
         json!({"n": "two"}),
@@ -352,6 +365,7 @@ async fn rows_that_do_not_fit_are_bad_records_on_the_client_side() {
         json!({"n": 1, "x": 1}),
         json!({"n": 99, "b": "00ff"}),
     ];
+
     let mut task = task(&sink(), &settings).await;
     let reply = task
         .put(&records(0, &values.map(|value| (json!(null), value))))
@@ -389,6 +403,7 @@ async fn a_new_channel_goes_on_behind_the_classic_one() {
         .put(&batch(0))
         .await
     };
+
     let missing = r#"{"ssv1_channel_found":false}"#;
     let found = r#"{"ssv1_channel_found":true,"migrated_offset":41}"#;
     assert!(
@@ -419,10 +434,12 @@ async fn the_next_task_names_the_record_behind_which_it_goes_on() {
             checksum: 2,
         },
     ];
+
     let mut first = task(&sink(), &settings).await;
     first.identify_records(&mut fingerprints.into_iter());
     first.put(&[batch(6), batch(7)].concat()).await.unwrap();
     settle(&mut *first).await;
+
     let mut second = task(&sink(), &settings).await;
     assert_eq!(
         second.put(&batch(3)).await.unwrap().rewind,

@@ -87,6 +87,7 @@ impl Snowflake {
         }) {
             return error(401, "the token is invalid");
         }
+
         match call.path.as_str() {
             "/v2/streaming/hostname" => (StatusCode::OK, self.address.clone()),
             "/oauth/token" if support::form(&call.body)["scope"].ends_with(&self.address) => {
@@ -108,6 +109,7 @@ impl Snowflake {
             .1
             .split(['/', ':'])
             .collect();
+
         let [database, "schemas", schema, "pipes", pipe, rest @ ..] = &parts[..] else {
             return error(404, "no such route");
         };
@@ -118,12 +120,14 @@ impl Snowflake {
             .map(String::as_str)
             .or(pipe.strip_suffix("-STREAMING"));
         let is_known = [resolve(database), resolve(schema)] == ["SHOP", "PUBLIC"];
+
         let Some(table) = table
             .filter(|table| is_known && self.tables.contains_key(*table))
             .map(str::to_owned)
         else {
             return error(404, "ERR_PIPE_DOES_NOT_EXIST_OR_NOT_AUTHORIZED");
         };
+
         match (call.method.as_str(), rest) {
             ("PUT", ["channels", name]) => self.open(
                 table,
@@ -162,6 +166,7 @@ impl Snowflake {
         {
             return (StatusCode::OK, result.to_string());
         }
+
         let table = statement.split('"').nth(5).unwrap_or_default().to_owned();
         if !statement.contains(r#""SHOP"."PUBLIC""#)
             || statement.starts_with("describe pipe") && !self.pipes.contains_key(&table)
@@ -169,6 +174,7 @@ impl Snowflake {
         {
             return error(422, "does not exist or not authorized");
         }
+
         if statement.starts_with("create") {
             self.tables.entry(table).or_default();
             self.statements.push(statement);
@@ -184,10 +190,12 @@ impl Snowflake {
                 table,
                 ..Channel::default()
             });
+
         if options["fail_on_uncommitted_rows"] == true && !channel.uncommitted.is_empty() {
             self.commit_oldest(name);
             return error(409, "ERR_CHANNEL_HAS_UNCOMMITTED_DATA");
         }
+
         if let Some(token) = options["offset_token"].as_str() {
             channel.committed = Some(token.to_owned());
         }
@@ -204,6 +212,7 @@ impl Snowflake {
         if call.query["continuationToken"] != channel.continuation() {
             return error(400, "STALE_CONTINUATION_TOKEN_SEQUENCER");
         }
+
         assert!(call.body.len() <= 4_000_000 && call.body.ends_with('\n'));
         channel.row_sequencer += 1;
         let rows = call
@@ -214,14 +223,17 @@ impl Snowflake {
         channel
             .uncommitted
             .push_back((call.query["endOffsetToken"].clone(), rows));
+
         let answer = (
             StatusCode::OK,
             json!({"next_continuation_token": channel.continuation()}).to_string(),
         );
+
         // A busy channel commits without being asked.
         if channel.uncommitted.len() > 2 || self.loses_response {
             self.commit_oldest(name);
         }
+
         if std::mem::take(&mut self.loses_response) {
             error(500, "lost")
         } else {

@@ -66,6 +66,7 @@ pub(super) async fn serve<S: Send + 'static>(
         };
         answer(&mut state.lock().unwrap(), &call)
     };
+
     let router = Router::new()
         .fallback(handler)
         .layer(axum::extract::DefaultBodyLimit::disable());
@@ -120,6 +121,7 @@ pub(super) fn verified_claims(token: &str) -> Option<Json> {
     ] {
         fs::write(folder.path().join(name), bytes).unwrap();
     }
+
     let arguments = [
         "dgst",
         "-sha256",
@@ -129,6 +131,7 @@ pub(super) fn verified_claims(token: &str) -> Option<Json> {
         "signature",
         "message",
     ];
+
     let is_signed = Command::new("openssl")
         .args(arguments)
         .current_dir(&folder)
@@ -136,6 +139,7 @@ pub(super) fn verified_claims(token: &str) -> Option<Json> {
         .unwrap()
         .status
         .success();
+
     let claims: Json =
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(message.split_once('.')?.1).ok()?).ok()?;
     let issued = claims["iat"].as_i64()?;
@@ -245,6 +249,7 @@ pub(super) async fn read_with_google(arguments: &[&str]) -> Json {
             "/../../interop/connect/read_firebase.py"
         ))
         .args(arguments);
+
     let output = tokio::task::spawn_blocking(move || python.output())
         .await
         .unwrap()

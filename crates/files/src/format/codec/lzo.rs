@@ -11,6 +11,7 @@ pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
     } else {
         0
     };
+
     loop {
         out.extend_from_slice(block.0.split_off(..literals)?);
         let code = block.byte()?;
@@ -40,6 +41,7 @@ pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
                 code,
             ),
         };
+
         let start = out.len().checked_sub(distance)?;
         let end = out.len() + length;
         if end > max_size {

@@ -146,12 +146,14 @@ impl Sample {
         let mut start = 0;
         let mut follows_empty_row = false;
         let mut plain_rows = 0;
+
         for _ in 0..10 * SAMPLE_ROWS {
             let rest = &bytes[start..];
             let Some((_, line)) = first_line(rest, is_final).filter(|_| plain_rows < SAMPLE_ROWS)
             else {
                 break;
             };
+
             let mut wording = Wording::default();
             let (contents, length) = match dialect.split(rest, is_final, &mut cells) {
                 _ if Some(rest[0]) == options.comment => (vec![Content::Empty], line),
@@ -172,6 +174,7 @@ impl Sample {
                     (cells.iter().map(content).collect(), total)
                 }
             };
+
             let row = Row {
                 start,
                 cells: contents,
@@ -185,6 +188,7 @@ impl Sample {
             }
             start += length;
         }
+
         if options.tolerates_comments {
             sample.remove_comments(bytes, options.has_header);
         }
@@ -204,6 +208,7 @@ impl Sample {
         let Some(&width @ 2..) = widths.iter().rev().max_by_key(count) else {
             return;
         };
+
         let mut data = self
             .rows
             .iter()
@@ -253,12 +258,14 @@ impl Sample {
             .filter(|row| row.cells.len() == header.cells.len())
             .collect();
         let is_table = header.cells.len() > 1 && !data.is_empty() && 2 * data.len() >= below.len();
+
         if !(1..=MAX_TITLE_ROWS).contains(&rows)
             || !is_table
             || titles[0].cells.len() == 1 && !header.cells.iter().any(|it| it.has_letters())
         {
             return None;
         }
+
         let has = |column: usize, content| data.iter().any(|row| row.cells[column] == content);
         let is_name = |(column, name): (usize, &Content)| {
             let has_codes = data.len() >= MIN_CODE_ROWS
@@ -269,8 +276,10 @@ impl Sample {
                     .any(|it| has(column, it));
             name.has_letters() && has_numbers || *name == Content::Text && has_codes
         };
+
         let has_names = !header.cells.contains(&Content::Number)
             && header.cells.iter().enumerate().any(is_name);
+
         // Spreadsheets write no bars. In one column of lists, an empty row is a missing value. Some files have one behind each row.
         let is_apart = header.follows_empty_row
             && !data.iter().all(|row| row.follows_empty_row)
@@ -286,6 +295,7 @@ impl Sample {
                 [b','] => header.wording.has_blank_after_comma && !first.has_several_words,
                 _ => false,
             };
+
         let reads_as_header = header.wording.has_column_name
             || first.has_capitals
                 && !header.wording.has_capitals
@@ -327,6 +337,7 @@ pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8,
     } else {
         *b"\x01,;\t|"
     };
+
     for separator in order
         .into_iter()
         .filter(|it| memchr::memchr(*it, bytes).is_some())
@@ -341,6 +352,7 @@ pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8,
             .then(|| sample.title(&dialect, options))
             .flatten();
         may_have_title |= title.is_some();
+
         let rows = &sample.rows[title.filter(|it| it.is_skipped).map_or(0, |it| it.rows)..];
         let width = rows
             .iter()

@@ -48,6 +48,7 @@ impl Layout {
                         types.len()
                     ));
                 }
+
                 let mut builder = Schema::structure();
                 let mut taken = HashSet::new();
                 for (index, name) in names.iter().enumerate() {
@@ -62,6 +63,7 @@ impl Layout {
                     let schema = types.get(index).cloned().unwrap_or_else(Schema::string);
                     builder = builder.field(name, schema.with_optional(*is_optional));
                 }
+
                 let schema = builder.build().map_err(|error| error.to_string())?;
                 let schema = schema_name.iter().fold(schema, Schema::with_name).into();
                 let targets = (0..names.len()).map(Some).collect();
@@ -87,6 +89,7 @@ impl Layout {
         let mut targets = Vec::new();
         let mut ignored = Vec::new();
         let mut is_filled = vec![false; fields.len()];
+
         for name in &names {
             let similar = || {
                 fields
@@ -103,6 +106,7 @@ impl Layout {
             }
             targets.push(target);
         }
+
         let shown = || {
             names
                 .iter()
@@ -111,12 +115,14 @@ impl Layout {
                 .collect::<Vec<_>>()
                 .join(", ")
         };
+
         if !is_filled.contains(&true) {
             return Err(format!(
                 "the header names no field of value.schema; it has: {}",
                 shown()
             ));
         }
+
         let blank = fields
             .iter()
             .map(|field| match typed::absent(&field.schema) {

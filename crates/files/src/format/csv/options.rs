@@ -85,6 +85,7 @@ impl Default for Options {
             trims_end: false,
             keeps_carriage_returns: false,
         };
+
         let numbered = |number| format!("column_{number}");
         Self {
             charset: Charset::Utf8,

@@ -25,6 +25,7 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
         };
         text.consume(total, 1);
     }
+
     let mut dialect = Dialect {
         separator: separator(text, options)?,
         ..options.dialect.clone()
@@ -39,6 +40,7 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
         skipped_lines,
         ..
     } = options.names;
+
     if options.detects_quoting
         && dialect.quote.is_some()
         && matches!(dialect.separator[..], [b'\t' | CONTROL_A])
@@ -55,12 +57,14 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
             dialect = plain;
         }
     }
+
     if options.tolerates_comments && options.has_header && sample.begins_ambiguously(text.rest()) {
         return Err(Fault::Invalid(
             "the first line can be a comment or the header; set format.comment to #, or to an empty text"
                 .to_owned(),
         ));
     }
+
     match sample
         .title(&dialect, options)
         .filter(|_| options.detects_title())
@@ -75,6 +79,7 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
         Some(_) => text.input.note(&possible_title(skipped_lines)),
         None => {}
     }
+
     Ok(Form {
         dialect,
         fallback,
@@ -93,6 +98,7 @@ fn separator(text: &mut TextInput, options: &Options) -> Result<Vec<u8>, Fault> 
     } else if !options.detects_separator {
         return Ok(options.dialect.separator.clone());
     }
+
     let (separator, may_have_title) = detect::separator(text.rest(), text.is_final(), options);
     let names = options.names;
     if may_have_title {

@@ -48,6 +48,7 @@ impl Dialect {
                 && (self.separator.len() == 1 || bytes[at..].starts_with(&self.separator))
         };
         let mut at = 0;
+
         loop {
             let opening = blanks(at);
             if let Some(quote) = self.quote.filter(|quote| bytes.get(opening) == Some(quote)) {
@@ -77,10 +78,12 @@ impl Dialect {
                     is_quoted: false,
                 });
             }
+
             if is_separator(at) {
                 at += self.separator.len();
                 continue;
             }
+
             return match bytes.get(at) {
                 None | Some(b'\n' | b'\r') => line_break(&bytes[at..], is_final)
                     .map_or(Split::NeedsMore, |length| Split::Row(at, at + length)),
@@ -119,6 +122,7 @@ impl Dialect {
                 return text.into();
             }
         }
+
         let is_special =
             |byte: u8| Some(byte) == self.quote || Some(byte) == self.escape || byte == b'\r';
         if text.bytes().any(is_special) {

@@ -37,6 +37,7 @@ impl Writer for CsvWriter {
             }
             _ => return Err("CsvFormat needs structs or JSON objects".to_owned()),
         };
+
         if let Some(names) = &new_names {
             row(&mut text, &mut names.iter().map(|name| (None, name)))?;
         }
@@ -58,6 +59,7 @@ impl Writer for CsvWriter {
                 )?;
             }
         }
+
         self.names = self.names.take().or(new_names);
         out.extend_from_slice(text.as_bytes());
         Ok(())
@@ -112,6 +114,7 @@ fn row(
         };
         cell(out, &text);
     }
+
     out.push('\n');
     Ok(())
 }

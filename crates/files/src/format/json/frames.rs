@@ -25,11 +25,13 @@ impl Framing {
             let has_lines = start.split(|byte| *byte == b'\n').take(5).any(is_object);
             return Ok(if has_lines { Self::Lines } else { Self::Values });
         }
+
         text.look_ahead(|rest| rest.trim_ascii().contains(&b'\n'))?;
         let start = text.rest().trim_ascii_start();
         let Some(length) = value_length(start, true, true) else {
             return Ok(Self::Array { is_open: false });
         };
+
         let rest = &start[length..];
         let has_objects = start[1..].trim_ascii_start().starts_with(b"{");
         match rest.iter().position(|byte| !byte.is_ascii_whitespace()) {
@@ -165,6 +167,7 @@ fn value_length(bytes: &[u8], is_final: bool, must_end_in_line: bool) -> Option<
             .position(|byte| byte.is_ascii_whitespace() || b",]{".contains(byte));
         return end.map(|end| end + 1).or(is_final.then_some(bytes.len()));
     }
+
     let mut depth = 0_usize;
     let mut is_in_string = false;
     let mut is_escaped = false;

@@ -29,6 +29,7 @@ impl TypeHistory {
         if known.fields() > MAX_FIELDS_OF_FILE {
             *known = Shape::Unknown;
         }
+
         self.merge(shape, &mut known);
         if !shape.has_unknown_part() {
             None

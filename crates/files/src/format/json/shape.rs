@@ -114,6 +114,7 @@ impl Shape {
         if *self == Self::Unknown {
             *self = Self::Object(Vec::new());
         }
+
         let (Token::Object, Self::Object(fields)) = (reader.token()?, self) else {
             return Err(Misfit::OtherType);
         };
@@ -203,6 +204,7 @@ impl Visitor<'_> {
                 Token::Object => Shape::Object(Vec::new()),
             };
         }
+
         match (shape, token) {
             (_, Token::Null)
             | (Shape::Boolean, Token::Boolean(_))

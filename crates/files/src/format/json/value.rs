@@ -114,6 +114,7 @@ impl JsonWriter {
                     (None, None)
                 };
                 let has_names = keys.is_none_or(|keys| *keys.kind() == Kind::String);
+
                 if has_names
                     && entries
                         .iter()

@@ -152,6 +152,7 @@ impl Column {
             (Kind::Struct, _) => Values::Struct,
             (Kind::Union, _) => Values::Union(ByteRuns::new(stream(Data))),
         };
+
         let present = Some(stream(Present))
             .filter(|it| !it.is_empty())
             .map(Booleans::new);
@@ -173,6 +174,7 @@ impl Column {
         {
             return Ok(Value::Null);
         }
+
         let children = &mut self.children;
         Ok(match &mut self.values {
             Values::Boolean(values) => values.next()?.into(),

@@ -161,6 +161,7 @@ impl Integers {
             .ok_or_else(wrong)?;
         self.unpack(bits, count, Sign::Unsigned)?;
         self.unpack(entry_bits, usize::from(fourth & 31), Sign::Unsigned)?;
+
         let (values, patches) = self.run.split_at_mut(count);
         let mut index = 0;
         for entry in patches {
@@ -168,6 +169,7 @@ impl Integers {
             *values.get_mut(index).ok_or_else(wrong)? |=
                 (*entry & ((1 << patch_bits) - 1)).unbounded_shl(bits);
         }
+
         values
             .iter_mut()
             .for_each(|value| *value = value.wrapping_add(base));

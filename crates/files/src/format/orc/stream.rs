@@ -65,6 +65,7 @@ impl Compression {
             6 => Some(Method::Stream(Codec::Brotli)),
             _ => return Err(invalid(&format!("has the unknown codec {kind}"))),
         };
+
         let chunk_size = if chunk_size == 0 {
             CHUNK_SIZE
         } else {
@@ -198,6 +199,7 @@ impl Stream {
                 }
             }
         };
+
         let growth = (self.chunk.len() + self.fetched.len()).saturating_sub(self.reserved);
         self.reserved += growth;
         self.memory.reserve(growth)

@@ -74,6 +74,7 @@ impl<'a> Stripe<'a> {
                 info.start,
             ),
         };
+
         let mut position = info.start - origin;
         let end = info.footer.start - origin;
         let footer = Stream::new(
@@ -89,6 +90,7 @@ impl<'a> Stripe<'a> {
             .take(MAX_COLUMNS)
             .map(column)
             .collect::<Result<_>>()?;
+
         for stream in footer.parts(STREAMS) {
             let stream = Message::parse(stream)?;
             let [kind, column, length] = [1, 2, 3].map(|field| stream.number(field));
@@ -103,6 +105,7 @@ impl<'a> Stripe<'a> {
             }
             position += length;
         }
+
         let writer_zone =
             String::from_utf8_lossy(footer.parts(WRITER_ZONE).next().unwrap_or_default()).into();
         Ok(Self {

@@ -78,6 +78,7 @@ impl Builder<'_, '_> {
                 "has more than {MAX_DEPTH} levels or {MAX_COLUMNS} columns"
             )));
         }
+
         let message = Message::parse(
             self.messages
                 .next()
@@ -86,12 +87,14 @@ impl Builder<'_, '_> {
         let id = self.count;
         let mut children = Vec::new();
         self.count += 1;
+
         for child in message.numbers(SUBTYPES) {
             if child != self.count as u64 {
                 return Err(damaged("its types are no tree"));
             }
             children.push(self.next(depth + 1)?);
         }
+
         let (kind, schema) = self.describe(message, &children)?;
         Ok(Type {
             id,

@@ -22,6 +22,7 @@ pub(super) fn decompress(page: &mut Page, compression: Compression, size: usize)
             *def_levels_byte_len as usize + *rep_levels_byte_len as usize,
         ),
     };
+
     let damaged = || {
         io::Error::other(format!(
             "a page does not have its {size} bytes, so it is damaged"

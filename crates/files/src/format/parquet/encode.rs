@@ -80,6 +80,7 @@ impl<'a> Encoder<'a> {
                 columns[usize::from(entries.get_u16_le())].push(&mut entries);
             }
         }
+
         let mut group = file.next_row_group()?;
         for column in columns {
             let mut writer = group
@@ -146,6 +147,7 @@ impl Column {
         let mut next = |end: u64| {
             ByteArray::from(rest.split_to((end - std::mem::replace(&mut start, end)) as usize))
         };
+
         match writer {
             ColumnWriter::BoolColumnWriter(it) => {
                 it.write_batch(&all(words, |word| word != 0), definitions, repetitions)

@@ -34,12 +34,14 @@ pub(super) fn read(input: &Input) -> Result<ParquetMetaData> {
         children: 0,
         groups: Vec::new(),
     };
+
     let is_whole = trimmer.value(STRUCT, 0).is_some();
     if trimmer.groups.len() > MAX_SCHEMA_DEPTH {
         return Err(invalid(&format!(
             "its schema has more than {MAX_SCHEMA_DEPTH} levels"
         )));
     }
+
     if !is_whole {
         return Err(invalid("has a field of a wrong type"));
     }
@@ -144,12 +146,14 @@ impl<'a> Trimmer<'a> {
                 _ => number.wrapping_add((header >> 4).into()),
             };
             self.path.push(number);
+
             match header & 15 {
                 kind if !has_its_type(&self.path, kind) => return None,
                 // A boolean is part of its header.
                 1 | 2 => {}
                 kind => self.value(kind, depth + 1)?,
             }
+
             self.path.pop();
             if self.path == COLUMN_PATH && number >= FIRST_OPTIONAL_FIELD {
                 self.out.truncate(start);

@@ -55,6 +55,7 @@ impl Leaf {
                 )
             }
         };
+
         let decimal = |scale, digits: i32| {
             Schema::decimal(scale).with_parameter(DECIMAL_PRECISION, digits.to_string())
         };

@@ -129,12 +129,14 @@ impl CheckedPages {
                 .reserve(page.buffer().len())
                 .map(|()| page.buffer().len());
         }
+
         // Not all writers get the size of a column right.
         if size > MAX_BLOCK_SIZE.max(self.column.uncompressed_size() as usize) {
             return Err(damaged(&format!(
                 "claims {size} bytes, more than its column has"
             )));
         }
+
         self.memory.reserve(size)?;
         decompress(page, compression, size)?;
         Ok(size)
@@ -151,9 +153,11 @@ impl CheckedPages {
             .ok_or_else(|| damaged("has too few levels"))?;
         let deltas = deltas::decoded_size(page, level_kinds, values)
             .ok_or_else(|| damaged("has more lengths than values"))?;
+
         // The values of the current batch can point into the page before.
         self.memory.release_after_batch(self.page_size);
         self.memory.release(self.batch_size);
+
         // A value is decoded once, and then takes a place in each group above it.
         (self.page_size, self.batch_size) = (
             size + deltas,
@@ -174,6 +178,7 @@ impl PageReader for CheckedPages {
         if count > MAX_VALUES || is_dictionary && count > size + 1 {
             return Err(damaged(&format!("claims {count} values")));
         }
+
         if is_dictionary {
             let is_bytes = matches!(
                 self.column.column_type(),

@@ -48,11 +48,13 @@ impl ParquetReader {
                 "the file is no Parquet file, or it is encrypted".to_owned(),
             ));
         }
+
         if input.size < 12 || input.read(input.size - 4..input.size)? != b"PAR1"[..] {
             return Err(Fault::Incomplete(
                 "the Parquet file has no footer, so it is truncated".to_owned(),
             ));
         }
+
         let file = guarded(|| footer::read(&input))?;
         let (root, leaves) =
             tree::build(file.file_metadata().schema(), precision).map_err(Fault::Invalid)?;
@@ -83,6 +85,7 @@ impl ParquetReader {
             .filter(|field| is_wanted(field))
             .cloned()
             .collect();
+
         if fields.is_empty() {
             return Err(format!("it has none of the field ids {ids:?}"));
         }
@@ -111,6 +114,7 @@ impl ParquetReader {
             self.columns.clear();
             (self.memory, self.batch_rows) =
                 (Memory::new(self.input.max_memory).into(), batch_rows(group));
+
             let rows = [self.rows_in_group, self.batch_rows];
             for &(index, leaf) in self.leaves.iter().filter(|_| self.rows_in_group > 0) {
                 let pages = Box::new(CheckedPages::open(
@@ -125,6 +129,7 @@ impl ParquetReader {
                 ));
             }
         }
+
         self.rows_in_batch = self.rows_in_group.min(self.batch_rows);
         self.memory.end_batch();
         self.rows_in_group -= self.rows_in_batch;
@@ -146,6 +151,7 @@ impl Reader for ParquetReader {
             return Ok(None);
         }
         self.rows_in_batch -= 1;
+
         let mut is_valid = true;
         let value = assemble(&self.root, &mut self.columns, &mut is_valid).ok_or_else(|| {
             Fault::Invalid("the columns of the Parquet file do not fit together".to_owned())
@@ -154,6 +160,7 @@ impl Reader for ParquetReader {
         if is_valid {
             return Ok(Some(Item::Record(data)));
         }
+
         let reason = "a string is not UTF-8, or a number is outside its type".to_owned();
         Ok(Some(Item::Bad {
             reason,
@@ -207,6 +214,7 @@ fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<
         pass();
         return Some(Value::Null);
     }
+
     Some(match &node.shape {
         Shape::Leaf => {
             pass();
@@ -228,6 +236,7 @@ fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<
             if !has_more {
                 pass();
             }
+
             while has_more {
                 let element = assemble(&parts[0], columns, is_valid)?;
                 match parts.get(1) {
@@ -236,6 +245,7 @@ fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<
                 }
                 has_more = columns[first].repetitions.get(columns[first].at) == Some(repetition);
             }
+
             if parts.len() == 1 {
                 Value::Array(elements.into())
             } else {

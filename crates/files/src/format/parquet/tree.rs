@@ -101,10 +101,12 @@ impl Builder {
                 schema,
             });
         }
+
         levels.depth += 1;
         if levels.depth > MAX_DEPTH {
             return Err(format!("the schema has more than {MAX_DEPTH} levels"));
         }
+
         let children = field.get_fields();
         let parts = match (field.get_basic_info().converted_type(), children) {
             (_, []) => return Err(format!("the struct {} has no fields", field.name())),

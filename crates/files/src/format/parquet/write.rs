@@ -71,6 +71,7 @@ impl Table {
         if leaves.len() > MAX_COLUMNS {
             return Err(format!("the value has more than {MAX_COLUMNS} columns"));
         }
+
         let properties = WriterProperties::builder()
             .set_compression(codec)
             .build()
@@ -222,6 +223,7 @@ fn shred(
             if index == 0 { levels.1 } else { repetition },
         )
     };
+
     match (&node.shape, schema.kind(), or_default(Some(schema), value)) {
         (_, _, Value::Null) if node.definition > levels.0 => mark(levels.0),
         (_, _, Value::Null) => return Err(" is null, but not optional".to_owned()),

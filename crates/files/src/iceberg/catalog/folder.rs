@@ -128,10 +128,12 @@ impl Catalog for FolderCatalog {
         while self.storage.exists(&self.file(name, number + 1))? {
             number += 1;
         }
+
         // Each commit is followed by a load. So this also repairs the hint after a crash, for readers that trust it.
         if hint != Some(number) {
             self.write_hint(name, number)?;
         }
+
         let file = self.file(name, number);
         let bytes = self
             .read(&file)?
@@ -154,6 +156,7 @@ impl Catalog for FolderCatalog {
             &self.location(name),
             now_ms(),
         );
+
         // The second attempt tests the store.
         if self.create_version(name, 1, &json)? && self.create_version(name, 1, &json)? {
             self.storage.delete(&self.file(name, 1))?;
@@ -176,6 +179,7 @@ impl Catalog for FolderCatalog {
         {
             self.storage.delete(&self.file(name, oldest))?;
         }
+
         // A task that was frozen can find a deleted number free again. No load finds that version, so the task sees that it has lost.
         self.create_version(
             name,

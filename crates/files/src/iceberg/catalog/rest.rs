@@ -128,9 +128,11 @@ impl Catalog for RestCatalog {
         if reply.status == 404 {
             return Ok(None);
         }
+
         let mut body = reply.into_body(&format!("load the table {name}"))?;
         let metadata =
             Metadata::parse(body.get_mut("metadata").map(Json::take).unwrap_or_default())?;
+
         // Each commit loads the table first, so vended credentials are fresh.
         let mut settings = self.settings()?.clone();
         overlay(&mut settings, &body["config"]);
@@ -141,6 +143,7 @@ impl Catalog for RestCatalog {
                 .filter(|it| folder.starts_with(*it))
                 .map(str::len)
         };
+
         if let Some(credential) = items(&body["storage-credentials"])
             .iter()
             .max_by_key(covered)
@@ -148,6 +151,7 @@ impl Catalog for RestCatalog {
         {
             overlay(&mut settings, &credential["config"]);
         }
+
         let storage = Arc::new(Storage::new(&settings, &metadata.location, None)?);
         Ok(Some(Version {
             metadata,
@@ -172,6 +176,7 @@ impl Catalog for RestCatalog {
                 reply.into_body(&format!("create the namespace {namespace}"))?;
             }
         }
+
         let Definition {
             schema,
             spec,
@@ -184,6 +189,7 @@ impl Catalog for RestCatalog {
             request["location"] =
                 format!("{}/{namespace}.db/{table}", root.trim_end_matches('/')).into();
         }
+
         let reply = self.call(&tables, Some(&request))?;
         if reply.status == 409 {
             Ok(())
@@ -199,6 +205,7 @@ impl Catalog for RestCatalog {
         let (namespace, table) = split(name);
         request["identifier"] =
             json!({ "namespace": Vec::from_iter(namespace.split('.')), "name": table });
+
         let reply = self.call(&self.paths(name)?[2], Some(&request))?;
         // No requirement covers the sequence number, which a commit to another branch takes.
         let sequence = |version: &Version| version.metadata.counter("last-sequence-number");
@@ -209,6 +216,7 @@ impl Catalog for RestCatalog {
         if is_overtaken || matches!(reply.status, 404 | 409) {
             return Ok(false);
         }
+
         reply
             .into_body(&format!("commit to the table {name}"))
             .map(|_| true)

@@ -80,6 +80,7 @@ impl Session {
         {
             headers.push((DELEGATION.to_owned(), "vended-credentials".to_owned()));
         }
+
         let bearer = if self.signer.is_some() {
             "Original-Authorization"
         } else {
@@ -89,6 +90,7 @@ impl Session {
             self.token()?
                 .map(|token| (bearer.to_owned(), format!("Bearer {token}"))),
         );
+
         if let Some(signer) = &self.signer {
             let url = format!("{}{path}", self.properties["uri"].trim_end_matches('/'));
             headers.extend(
@@ -97,6 +99,7 @@ impl Session {
                     .map_err(store::Error::from)?,
             );
         }
+
         let request = self.client.request(method, &self.url, path);
         let request = headers.iter().fold(request, |request, (name, value)| {
             request.header(name, value)
@@ -133,6 +136,7 @@ impl Session {
             })?,
             None => (self.url.clone(), "/v1/oauth/tokens".to_owned()),
         };
+
         let mut form = transport::oauth::client_grant(property("scope").or(Some("catalog")));
         let (id, secret) = credential.split_once(':').unzip();
         let more = [
@@ -145,6 +149,7 @@ impl Session {
             more.into_iter()
                 .filter_map(|(name, value)| Some((name, value?))),
         );
+
         let body = send(
             self.client
                 .request(Method::POST, &server, &path)
@@ -169,6 +174,7 @@ impl Reply {
         if (200..300).contains(&status) {
             return Ok(body);
         }
+
         let reasons = [
             &body["error"]["message"],
             &body["error_description"],
@@ -216,6 +222,7 @@ fn signer(settings: &Settings, properties: &Settings) -> Result<Signer> {
     if let Some(region) = properties.get("rest.signing-region") {
         login.region.clone_from(region);
     }
+
     let service = properties
         .get("rest.signing-name")
         .map_or("execute-api", String::as_str);

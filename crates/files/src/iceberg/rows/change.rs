@@ -47,6 +47,7 @@ impl<'a> Event<'a> {
                 ..event
             });
         }
+
         let (field, old, new) = if let Some([source, before, after]) = envelope(value) {
             (event.source, event.before) =
                 (Some(source), Some(before).filter(|it| !it.value.is_null()));
@@ -65,6 +66,7 @@ impl<'a> Event<'a> {
             };
             (field, value, value)
         };
+
         let operation = lookup(value, field)
             .and_then(|it| it.value.as_str())
             .unwrap_or_default();

@@ -47,6 +47,7 @@ pub(crate) fn ids(columns: &[Column], view: View<'_>, rules: Rules) -> Result<Ve
         unchanged: Vec::new(),
         unknown: Vec::new(),
     };
+
     // Debezium's key of a document has `_id` as `id`.
     let is_document_key =
         matches!(columns, [column] if column.name == "_id") && members(view).count() == 1;
@@ -93,6 +94,7 @@ impl Converter {
                 None => self.unknown.push(name.clone()),
             }
         }
+
         for (at, (column, value)) in columns.iter().zip(&values).enumerate() {
             if column.is_required
                 && value.is_null()

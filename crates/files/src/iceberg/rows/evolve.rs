@@ -183,6 +183,7 @@ impl Evolution {
                 columns.extend(self.column(name, field));
             }
         }
+
         // Old rows lack the new columns, and new rows lack the dropped ones.
         columns
             .iter_mut()
@@ -252,6 +253,7 @@ fn primitive(view: View<'_>) -> Option<Type> {
             Value::Null | Value::Array(_) | Value::Map(_) | Value::Struct(_) => return None,
         });
     };
+
     Some(
         match (schema.logical(), debezium_name(view), schema.kind()) {
             (Some(Logical::Decimal { scale }), ..) => decimal(scale),

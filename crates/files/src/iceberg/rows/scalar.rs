@@ -241,6 +241,7 @@ mod tests {
                 Some(253_402_214_400_000_000_i64.into()),
             ),
         ];
+
         for (kind, value, expected) in cases {
             assert_eq!(
                 convert(

@@ -167,6 +167,7 @@ impl Type {
             Self::Map(parts) => &mut parts[..],
             _ => return,
         };
+
         for column in columns {
             if let Some(field) = items(mapping)
                 .iter()
@@ -283,6 +284,7 @@ impl Column {
                 "the column {name} has a default, which the sink cannot apply; use a table without defaults"
             )));
         }
+
         let column = Self::new(
             id(json, "id")?,
             name,
@@ -322,6 +324,7 @@ impl Column {
                 .with_fields(vec![Arc::new(inner)])
                 .build()
         };
+
         let leaf = |physical, logical| {
             let builder = ParquetType::primitive_type_builder(&self.name, physical)
                 .with_logical_type(logical);

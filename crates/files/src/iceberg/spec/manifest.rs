@@ -104,6 +104,7 @@ impl Entry {
         DETAILS
             .iter()
             .for_each(|name| write_optional(field(file, name), &mut details));
+
         let content = match field(file, "content").as_i64() {
             None | Some(0) => Content::Data,
             Some(1) => Content::PositionDeletes,
@@ -147,6 +148,7 @@ impl Entry {
         for number in [*snapshot_id, sequences[0], sequences[1]] {
             write_optional(&number.into(), out);
         }
+
         write_long(file.content as i64, out);
         write_bytes(file.path.as_bytes(), out);
         write_bytes(file.format.as_bytes(), out);
@@ -168,6 +170,7 @@ impl Entry {
                 _ => write_value(value, out),
             }
         }
+
         write_long(file.rows, out);
         write_long(file.size, out);
         out.extend_from_slice(&file.details);
@@ -185,6 +188,7 @@ impl Manifest {
                 .or_else(|_| long(record, &format!("{name}_data_files_count")))?;
             rows[index] = long(record, &format!("{name}_rows_count"))?;
         }
+
         let summary = |value: &Value| <&[Value; 4]>::try_from(value.as_struct()?).ok().cloned();
         let summaries: Option<Vec<_>> = field(record, "partitions")
             .as_array()
@@ -221,6 +225,7 @@ impl Manifest {
             entry.write(&spec, &mut bounds, &mut record)?;
             records.push(record);
         }
+
         let partition_fields: Json = spec.fields.iter().map(avro_field).collect();
         let header = [
             (
@@ -240,6 +245,7 @@ impl Manifest {
                 if has_deletes { "deletes" } else { "data" }.to_owned(),
             ),
         ];
+
         let bytes = container(&header, &records, stamp.sync_marker())?;
         let with = |status: Status| entries.iter().filter(move |entry| entry.status == status);
         let summary = |it: &Bounds| -> [Value; 4] {
@@ -250,6 +256,7 @@ impl Manifest {
                 it.upper(usize::MAX).into(),
             ]
         };
+
         let manifest = Self {
             path,
             size: bytes.len() as i64,
@@ -401,6 +408,7 @@ fn avro_field(field: &Field) -> Json {
         }
         _ => field.kind.name().into(),
     };
+
     let escape = |(at, character): (usize, char)| match character {
         '0'..='9' if at == 0 => format!("_{character}"),
         '0'..='9' | 'a'..='z' | 'A'..='Z' | '_' => character.to_string(),

@@ -65,11 +65,13 @@ impl Metadata {
                 "the table has format version {version}; set its property format-version to 2"
             )));
         }
+
         if !json["properties"]["encryption.key-id"].is_null() {
             return Err(Error::new(
                 "the table is encrypted, and the sink writes only plain files; use the encryption of the bucket",
             ));
         }
+
         let mut snapshots = BTreeMap::new();
         for snapshot in items(&json["snapshots"]) {
             let number = |key| {
@@ -87,12 +89,14 @@ impl Metadata {
             };
             snapshots.insert(snapshot.id, snapshot);
         }
+
         if let Some(key) = ["refs", "properties"]
             .into_iter()
             .find(|key| !json[*key].is_object() && !json[*key].is_null())
         {
             return Err(invalid(key));
         }
+
         let mut schema = Type::parse(find(
             &json["schemas"],
             "schema-id",
@@ -101,6 +105,7 @@ impl Metadata {
         if let Some(text) = json["properties"][NAME_MAPPING].as_str() {
             schema.map_names(&serde_json::from_str(text).map_err(|_| invalid(NAME_MAPPING))?);
         }
+
         Ok(Self {
             version,
             uuid: text(&json, "table-uuid")?.to_owned(),
@@ -254,6 +259,7 @@ impl Metadata {
             .into_iter()
             .flatten()
             .map(|(name, _)| name.as_str());
+
         for name in names.chain([MAIN]) {
             let rules = &self.json["refs"][name];
             let count = rules["min-snapshots-to-keep"]
@@ -268,6 +274,7 @@ impl Metadata {
                 }
             }
         }
+
         let mut expired = Vec::from_iter(expired);
         expired.cold_sort_by_key(|id| self.snapshots[id].sequence);
         expired
@@ -292,6 +299,7 @@ impl Metadata {
                 .len()
                 .saturating_sub(self.max_previous_versions() as usize),
         );
+
         match update {
             Update::Schema {
                 schema,
@@ -359,6 +367,7 @@ impl Definition {
             "properties": self.properties,
             "snapshots": [],
         });
+
         if self.version == 3 {
             json["next-row-id"] = 0.into();
         }

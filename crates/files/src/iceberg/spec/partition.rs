@@ -66,6 +66,7 @@ impl Spec {
                 path,
             });
         }
+
         Ok(Self {
             id: id(json, "spec-id")?,
             fields,
@@ -152,6 +153,7 @@ impl Term {
                 transform: "identity".to_owned(),
             });
         };
+
         let function = function.trim().trim_end_matches('s');
         let arguments = rest.strip_suffix(')')?;
         let (column, transform) = match arguments.split_once(',') {
@@ -177,10 +179,12 @@ impl Term {
             Transform::Truncate(_) => format!("{column}_trunc"),
             _ => format!("{column}_{transform}"),
         };
+
         // Only an identity may have the name of a column.
         while name != *column && schema.named(&name).is_some() {
             name.push('_');
         }
+
         Ok(
             json!({ "name": name, "transform": transform, "source-id": source.id, "field-id": FIRST_FIELD_ID + index }),
         )
@@ -309,6 +313,7 @@ fn murmur3(bytes: &[u8]) -> i32 {
                 .wrapping_add(0xe654_6b64);
         }
     }
+
     hash ^= bytes.len() as u32;
     hash = (hash ^ (hash >> 16)).wrapping_mul(0x85eb_ca6b);
     hash = (hash ^ (hash >> 13)).wrapping_mul(0xc2b2_ae35);

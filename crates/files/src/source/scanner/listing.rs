@@ -32,6 +32,7 @@ impl Scanner {
         let mut problems = Vec::new();
         let mut errors = Vec::new();
         let count = self.plan.roots.len();
+
         for (index, root) in self.roots.iter().enumerate() {
             let is_current = index >= count;
             if !is_current && *root == self.roots[index + count] {
@@ -49,6 +50,7 @@ impl Scanner {
                 }
             }
         }
+
         if errors.len() == count && count > 0 {
             return Err(errors.swap_remove(0).into());
         }
@@ -58,16 +60,19 @@ impl Scanner {
         {
             tracing::warn!(folder, reason, "cannot list a folder");
         }
+
         if errors.is_empty() {
             self.problems
                 .retain(|name, _| found.problems.contains(name));
             self.halt_at.take_if(|name| !found.problems.contains(name));
             self.scans += 1;
         }
+
         // An empty folder may be a file system that is not mounted.
         if problems.is_empty() && found.has_files {
             self.forget_deleted_files();
         }
+
         if let Some(path) = &found.table_log {
             self.notes.add(
                 path,
@@ -75,6 +80,7 @@ impl Scanner {
                     .to_owned(),
             );
         }
+
         self.problems.extend(problems);
         self.set_aside
             .retain(|(root, path, _)| !matches!(if_found(self.stores[*root].stat(path)), Ok(None)));
@@ -86,10 +92,12 @@ impl Scanner {
                     .or_insert_with(|| FileState::new(Progress::default()));
             }
         }
+
         found.queue.sort_unstable_by(|a, b| self.compare(a, b));
         self.queued_bytes = found.queue.iter().map(|queued| queued.unread_bytes).sum();
         self.last_contact = Some(Instant::now());
         self.queue = found.queue.into();
+
         // Listing a large store must not take most of the time.
         self.scan_at = Instant::now() + self.plan.scan_interval.max(started.elapsed() * 10);
         Ok(())
@@ -110,11 +118,13 @@ impl Scanner {
             previous.push(earlier.unwrap_or_else(|| root_now.clone()));
             current.push(root_now);
         }
+
         if self.stores.is_empty() {
             let stores = current.iter().map(|root| self.plan.access.connect(root));
             self.stores = stores.collect::<store::Result<_>>()?;
             self.stores.extend_from_within(..);
         }
+
         self.roots = [previous, current].concat();
         Ok(())
     }
@@ -131,6 +141,7 @@ impl Scanner {
             {
                 found.table_log = Some(entry.path.clone());
             }
+
             let Some(route) = self.plan.route(root, &entry) else {
                 return;
             };
@@ -146,6 +157,7 @@ impl Scanner {
             if !self.owns(hash) {
                 return;
             }
+
             if tracked.map_or(takes_new, |tracked| self.has_work(tracked, index, &entry)) {
                 let unread_bytes =
                     tracked.map_or(entry.size, |it| it.progress.unread_bytes(&entry));
@@ -156,6 +168,7 @@ impl Scanner {
                     unread_bytes,
                 });
             }
+
             found
                 .problems
                 .extend(self.problems.contains_key(&name).then_some(name));
@@ -173,6 +186,7 @@ impl Scanner {
             .files
             .iter()
             .filter(|(_, tracked)| now - tracked.found_at.get() >= delay);
+
         for (name, tracked) in missing
             .take(self.plan.batch_size)
             .take_while(|_| now.elapsed() < POLL_TIME)
@@ -185,6 +199,7 @@ impl Scanner {
                 _ => tracked.found_at.set(now),
             }
         }
+
         for name in deleted {
             self.files.remove(&name);
             self.positions

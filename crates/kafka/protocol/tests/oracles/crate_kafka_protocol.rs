@@ -41,6 +41,7 @@ fn another_codec_agrees() {
                 println!("{name} v{version} is not compared: {reason}");
                 continue;
             }
+
             for seed in 0..ROUNDS {
                 let bytes = make(message, version, seed);
                 match theirs(message.kind, api, &bytes, version) {
@@ -59,6 +60,7 @@ fn another_codec_agrees() {
             }
         }
     }
+
     problems.dedup_by_key(|problem| problem.split(" seed").next().unwrap().to_owned());
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     assert!(compared > 4000, "only {compared} messages were compared");

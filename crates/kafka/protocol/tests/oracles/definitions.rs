@@ -36,6 +36,7 @@ fn our_schema_says_what_kafkas_definitions_say() {
         .collect();
     let mut problems = Vec::new();
     let mut seen = BTreeSet::new();
+
     for definition in &theirs {
         let name = text(definition, "name").unwrap();
         let key = definition["apiKey"].as_i64().map(|key| key as i16);
@@ -43,6 +44,7 @@ fn our_schema_says_what_kafkas_definitions_say() {
         if text(definition, "type") == Some("request") {
             compare_api(definition, versions, apis[&key.unwrap()], &mut problems);
         }
+
         let Some(versions) = versions else {
             continue;
         };
@@ -50,6 +52,7 @@ fn our_schema_says_what_kafkas_definitions_say() {
             problems.push(format!("{name}: missing"));
             continue;
         };
+
         seen.insert(name);
         let mut same = |what: &str, ours: String, theirs: String| {
             if ours != theirs {
@@ -72,12 +75,14 @@ fn our_schema_says_what_kafkas_definitions_say() {
             format!("{:?}", message.versions),
             format!("{versions:?}"),
         );
+
         let flexible = range(text(definition, "flexibleVersions")).map(|versions| versions.0);
         same(
             "flexible",
             format!("{:?}", message.flexible),
             format!("{flexible:?}"),
         );
+
         let shared: &[Value] = definition["commonStructs"]
             .as_array()
             .map_or(&[], |structs| structs);
@@ -90,6 +95,7 @@ fn our_schema_says_what_kafkas_definitions_say() {
             &mut problems,
         );
     }
+
     // Those of tiered storage lie in another folder of Kafka's sources than all others, and may not have been copied.
     let absent: &[&str] = if seen.iter().any(|name| TIERED.contains(name)) {
         &[]
@@ -124,6 +130,7 @@ fn compare_api(
             .unwrap_or(false),
         listeners.collect::<BTreeSet<_>>(),
     );
+
     let listeners = api.listeners.iter().map(String::as_str).collect();
     let ours = (
         Some(api.name.as_str()),
@@ -132,6 +139,7 @@ fn compare_api(
         api.unstable,
         listeners,
     );
+
     if ours != theirs {
         problems.push(format!("api {}: {ours:?}, not {theirs:?}", api.key));
     }
@@ -163,17 +171,20 @@ impl Comparison<'_> {
             else {
                 continue;
             };
+
             let name = text(field, "name").unwrap();
             let path = format!("{path}.{name}");
             let Some(our) = ours.next() else {
                 problems.push(format!("{path}: missing"));
                 continue;
             };
+
             let theirs = described(field, versions);
             let ours = description(our, versions);
             if ours != theirs {
                 problems.push(format!("{path}: {ours}, not {theirs}"));
             }
+
             if let Base::Struct(name) = &our.base {
                 let common = self
                     .shared
@@ -234,6 +245,7 @@ fn described(field: &Value, versions: Versions) -> String {
             other => other.to_owned(),
         },
     };
+
     let nullable = range(text(field, "nullableVersions")).and_then(|range| range.within(versions));
     line(&Line {
         name: text(field, "name").unwrap(),

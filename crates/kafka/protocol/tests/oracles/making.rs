@@ -58,10 +58,12 @@ impl Maker<'_> {
         for field in &plain {
             self.field(field, depth, out);
         }
+
         if !self.flexible {
             assert!(tagged.is_empty(), "tagged fields need flexible versions");
             return;
         }
+
         let mut tags: Vec<(u32, Vec<u8>)> = Vec::new();
         for field in &tagged {
             let value = self.bytes_of(field, depth);
@@ -72,6 +74,7 @@ impl Maker<'_> {
                 tags.push((field.tag.unwrap(), value));
             }
         }
+
         tags.sort();
         varint(tags.len(), out);
         for (tag, value) in tags {
@@ -98,6 +101,7 @@ impl Maker<'_> {
             } else {
                 self.chance.one_in(4)
             };
+
         if matches!(field.base, Base::Struct(_)) && !field.array {
             // A tagged struct says 0 or 1 where others say -1 or 1.
             match (nullable, null, field.tag) {
@@ -108,6 +112,7 @@ impl Maker<'_> {
             }
             return self.value(field, depth, out);
         }
+
         let fixed_width = if field.base == Base::String && !field.array {
             2
         } else {
@@ -120,6 +125,7 @@ impl Maker<'_> {
                 out.extend(&[0xff; 4][..fixed_width])
             };
         }
+
         if field.array {
             let count = if self.plain {
                 0

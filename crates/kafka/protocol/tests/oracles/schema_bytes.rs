@@ -20,6 +20,7 @@ fn every_message_in_every_version_returns_the_same_bytes() {
             "{}",
             codec.name
         );
+
         for version in codec.versions.clone() {
             for seed in 0..ROUNDS {
                 let bytes = make(message, version, seed);
@@ -65,6 +66,7 @@ fn unknown_tagged_fields_are_skipped() {
     for codec in codecs() {
         let message = &messages[codec.name];
         let version = *codec.versions.end();
+
         // What ends with an empty tag section gets one tag that nobody knows.
         let bytes = make(message, version, 1);
         let known = message
@@ -75,6 +77,7 @@ fn unknown_tagged_fields_are_skipped() {
         if !message.is_flexible(version) || known || message.root().fields.is_empty() {
             continue;
         }
+
         let mut extended = bytes.clone();
         assert_eq!(extended.pop(), Some(0));
         extended.extend([1, 0xff, 0x07, 3, b'n', b'e', b'w']);

@@ -57,6 +57,7 @@ fn a_header_must_make_sense() {
         ),
         (57, &(-1i32).to_be_bytes(), "record count -1 is negative"),
     ];
+
     for (at, to, expected) in cases {
         assert_eq!(
             BatchHeader::read(&changed(&good, at, to))
@@ -65,6 +66,7 @@ fn a_header_must_make_sense() {
             expected
         );
     }
+
     BatchHeader::read(&good[..HEADER_LEN]).expect("the header is enough");
     assert!(matches!(
         BatchHeader::read(&good[..60]),
@@ -102,6 +104,7 @@ fn every_byte_after_the_crc_is_under_it() {
             Err(Error::Crc { .. })
         ));
     }
+
     for at in [7, 15] {
         RecordBatch::parse(changed(&good, at, &[9]))
             .unwrap()
@@ -174,6 +177,7 @@ fn sequences_go_around() {
         (i32::MAX, i32::MAX, i32::MAX - 1),
         (0, -1, i32::MAX),
     ];
+
     for (from, count, expected) in cases {
         assert_eq!(sequence_after(from, count), expected, "{from} + {count}");
     }
@@ -254,6 +258,7 @@ fn malformed_records_are_told_apart() {
         &[12, 0, 0, 0, 1, 1, 1],
         Err("record 0 is malformed: header count -1 does not fit the record"),
     );
+
     // One header: an empty key and a null value; then a null key, which is none.
     check_body(1, &[16, 0, 0, 0, 1, 1, 2, 0, 1], Ok(1));
     check_body(
@@ -261,6 +266,7 @@ fn malformed_records_are_told_apart() {
         &[16, 0, 0, 0, 1, 1, 2, 1, 1],
         Err("record 0 is malformed: length -1 is negative"),
     );
+
     // A length that would be 2 GiB.
     let huge = [&[0xfe, 0xff, 0xff, 0xff, 0x0f][..], &[0; 20]].concat();
     check_body(1, &huge, Err("record 0 is malformed: the bytes end early"));
@@ -293,11 +299,13 @@ fn a_delete_horizon_leaves_timestamps_alone() {
             })
             .unwrap();
     }
+
     let batch = RecordBatch::parse(builder.build()).unwrap();
     assert_eq!(
         (batch.delete_horizon(), batch.max_timestamp),
         (Some(5_000), 7_000)
     );
+
     let records = batch.records(100).unwrap();
     assert_eq!(
         records
@@ -306,6 +314,7 @@ fn a_delete_horizon_leaves_timestamps_alone() {
             .collect::<Vec<_>>(),
         [7_000, 1_000]
     );
+
     let mut again = BatchBuilder::replacing(batch.header());
     records
         .iter()

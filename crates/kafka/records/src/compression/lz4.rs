@@ -66,6 +66,7 @@ pub(super) fn inflate(
             Block::Compressed(block) => inflate_block(&frame, block, out)?,
         }
     }
+
     if frame.content_checksum && input.u32()? != xxh32(out.inflated()) {
         return Err(Fault::broken("the checksum of the content is wrong"));
     }
@@ -83,6 +84,7 @@ pub(super) fn inflate(
 fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<(), Fault> {
     let end = out.bytes.len();
     let room_left = out.room_left();
+
     // A byte of a block stands for at most 255. One more than is left tells a full block from one that is too large.
     let most = block
         .len()
@@ -90,6 +92,7 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
         .min(frame.max_block_len)
         .min(room_left.saturating_add(1));
     out.bytes.resize(end + most, 0);
+
     let (before, room) = out.bytes.split_at_mut(end);
     let window = if frame.linked {
         &before[out.start.max(end.saturating_sub(WINDOW))..]
@@ -100,6 +103,7 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
         [] => decompress_into(block, room),
         _ => decompress_into_with_dict(block, room, window),
     };
+
     match inflated {
         Ok(written) if written <= room_left => out.bytes.truncate(end + written),
         Ok(_) => return Err(Fault::TooLarge),
@@ -179,6 +183,7 @@ impl Frame {
         if length == 0 {
             return Ok(None);
         }
+
         let block = input.take((length & !STORED) as usize)?;
         if block.len() > self.max_block_len {
             return Err(Fault::broken("a block is larger than its frame allows"));
@@ -186,6 +191,7 @@ impl Frame {
         if self.block_checksums && input.u32()? != xxh32(block) {
             return Err(Fault::broken("the checksum of a block is wrong"));
         }
+
         Ok(Some(if length & STORED != 0 {
             Block::Stored(block)
         } else {
@@ -205,6 +211,7 @@ impl Frame {
         if flags & 1 != 0 {
             return Err(Fault::broken("the frame asks for a dictionary"));
         }
+
         let max_block_len = match sizes >> 4 {
             id @ 4..=7 => 1usize << (8 + 2 * id),
             _ => {
@@ -213,6 +220,7 @@ impl Frame {
                 ));
             }
         };
+
         let content_size = if flags & 0b1000 != 0 {
             Some(u64::from_le_bytes(*input.array()?))
         } else {
@@ -223,6 +231,7 @@ impl Frame {
         if !is_right && head_checksum == HeadChecksum::Verified {
             return Err(Fault::broken("the checksum of the frame's head is wrong"));
         }
+
         Ok(Self {
             linked: flags & 0b10_0000 == 0,
             block_checksums: flags & 0b1_0000 != 0,

@@ -60,6 +60,7 @@ impl<'a> BlockFraming<'a> {
         if !self.is_java {
             return Ok((!std::mem::replace(&mut self.is_begun, true)).then_some(self.rest));
         }
+
         // Streams may follow one another, each with its header.
         while self.rest.starts_with(&MAGIC) {
             self.rest = self
@@ -67,10 +68,12 @@ impl<'a> BlockFraming<'a> {
                 .get(JAVA_HEADER.len()..)
                 .ok_or(Fault::broken("the header is cut off"))?;
         }
+
         // Less than a length is the end, too, as it is to Java.
         let Some((length, after)) = self.rest.split_first_chunk() else {
             return Ok(None);
         };
+
         let (block, after) = after
             .split_at_checked(u32::from_be_bytes(*length) as usize)
             .ok_or(Fault::broken("a block is cut off"))?;
@@ -126,6 +129,7 @@ impl Pieces for Stream<'_> {
                 }
                 self.long = None;
             }
+
             let Some(block) = self.blocks.next()? else {
                 return Ok(0..0);
             };
@@ -134,10 +138,12 @@ impl Pieces for Stream<'_> {
                 self.long = Some(LongBlock::new(block, claimed));
                 continue;
             }
+
             buffer.resize(buffer.len().max(claimed), 0);
             Decoder::new()
                 .decompress(block, &mut buffer[..claimed])
                 .map_err(|error| Fault::Broken(error.into()))?;
+
             // An empty block is not the end.
             if claimed > 0 {
                 return Ok(0..claimed);
@@ -186,6 +192,7 @@ impl<'a> LongBlock<'a> {
             self.literal -= bytes.len();
             self.produced(bytes.len())?;
         }
+
         if self.left == 0 && !self.rest.is_empty() {
             return Err(Fault::broken("bytes follow the end of a block"));
         }
@@ -210,9 +217,11 @@ impl<'a> LongBlock<'a> {
             2 => (high + 1, self.number(2)?),
             _ => (high + 1, self.number(4)?),
         };
+
         if back == 0 || back > buffer.len() {
             return Err(Fault::broken("a copy refers to what is not there"));
         }
+
         // A copy may reach into what it writes itself.
         let from = buffer.len() - back;
         let whole = length.min(back);

@@ -58,6 +58,7 @@ impl<'a> Inflater<'a> {
             Compression::Lz4 => lz4::Stream::new(body).map(|stream| Box::new(stream) as _),
             Compression::Zstd => Ok(Box::new(FromReader(zstandard::Frames::new(body)))),
         };
+
         let pieces = pieces.map_err(|fault| fault.of(compression, limit))?;
         Ok(Some(Self {
             compression,
@@ -139,6 +140,7 @@ mod tests {
             (state >> 56) as u8
         };
         let mut data: Vec<u8> = (0..length.min(100_000)).map(|_| noise()).collect();
+
         while data.len() < length {
             let back = usize::from(noise()) * 300 + 1;
             let copied = usize::from(noise()) + 1;
@@ -146,6 +148,7 @@ mod tests {
             let piece = data[from..data.len().min(from + copied)].to_vec();
             data.extend(piece);
         }
+
         data.truncate(length);
         data
     }
@@ -163,6 +166,7 @@ mod tests {
                     longest <= PIECE,
                     "{compression}: a piece of {longest} bytes"
                 );
+
                 if let Some(less) = length.checked_sub(1) {
                     let error = inflate(compression, &body, less).expect_err("one byte too many");
                     assert!(
@@ -211,6 +215,7 @@ mod tests {
             compression
                 .inflate(&frame, 1 << 20, &mut whole)
                 .expect(name);
+
             // Kafka's own clients cannot read blocks that refer to others.
             if name.contains("linked") {
                 assert!(matches!(pieces, Err(Error::Inflate { .. })), "{name}");
@@ -235,6 +240,7 @@ mod tests {
                 expected
             );
         }
+
         inflate(Compression::Gzip, &member[..member.len() - 1], 100)
             .expect_err("its end is missing");
         inflate(Compression::Gzip, b"", 100).expect_err("there is no member");

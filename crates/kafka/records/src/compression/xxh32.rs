@@ -16,15 +16,18 @@ pub(super) fn xxh32(input: &[u8]) -> u32 {
         converge(stripes)
     };
     hash = hash.wrapping_add(input.len() as u32);
+
     let (words, bytes) = rest.as_chunks::<4>();
     for word in words {
         hash = hash.wrapping_add(u32::from_le_bytes(*word).wrapping_mul(PRIME[2]));
         hash = hash.rotate_left(17).wrapping_mul(PRIME[3]);
     }
+
     for byte in bytes {
         hash = hash.wrapping_add(u32::from(*byte).wrapping_mul(PRIME[4]));
         hash = hash.rotate_left(11).wrapping_mul(PRIME[0]);
     }
+
     hash = (hash ^ hash >> 15).wrapping_mul(PRIME[1]);
     hash = (hash ^ hash >> 13).wrapping_mul(PRIME[2]);
     hash ^ hash >> 16
@@ -37,6 +40,7 @@ fn converge(stripes: &[[u8; 16]]) -> u32 {
         0,
         0u32.wrapping_sub(PRIME[0]),
     ];
+
     for stripe in stripes {
         let (words, _) = stripe.as_chunks::<4>();
         for (lane, word) in lanes.iter_mut().zip(words) {
@@ -44,6 +48,7 @@ fn converge(stripes: &[[u8; 16]]) -> u32 {
             *lane = lane.rotate_left(13).wrapping_mul(PRIME[0]);
         }
     }
+
     let rotated = [1, 7, 12, 18]
         .into_iter()
         .zip(lanes)

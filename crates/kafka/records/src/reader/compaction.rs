@@ -46,6 +46,7 @@ pub fn visit_records(
         let visited = visit_next(&mut input, &batch, visitor);
         input.check(index, visited)?;
     }
+
     if header.record_count == 0 {
         return Ok(());
     }
@@ -71,10 +72,12 @@ fn visit_next(
     let Some((mut record, after)) = whole else {
         return visit_across_pieces(input, batch, visitor);
     };
+
     let read = RawRecord::from(&mut record)?;
     if let Some(key) = read.key {
         visitor.key_piece(key);
     }
+
     let offset = offset_of(batch, read.offset_delta)?;
     visitor.record(KeyedRecord {
         offset,
@@ -99,6 +102,7 @@ fn visit_across_pieces(
     if let Some(length) = key_length {
         record.pass(length, |piece| visitor.key_piece(piece))?;
     }
+
     let has_value = record.i32()? >= 0;
     record.take(record.left)?;
     visitor.record(KeyedRecord {
@@ -143,10 +147,12 @@ pub fn retain_records(
         kept.attributes = kept.attributes.with_delete_horizon(true);
         kept.base_timestamp = horizon;
     }
+
     let has_own_times = header.timestamp_type() == TimestampType::CreateTime;
     if has_own_times {
         kept.max_timestamp = NO_TIMESTAMP;
     }
+
     let mut head = Vec::new();
     for index in 0..header.record_count {
         let copied = copy_next(
@@ -181,6 +187,7 @@ fn copy_next(
         record.take(record.left)?;
         return Ok(None);
     }
+
     let attributes = record.byte()?;
     let timestamp_delta = record.i64()?;
     let offset_delta = record.i32()?;
@@ -289,6 +296,7 @@ mod tests {
                 seen.records == expected.collect::<Vec<_>>(),
                 "{compression}"
             );
+
             let cut = &batch.body_slice()[..batch.body_len() - 1];
             visit_records(batch.header(), cut, LIMIT, &mut Seen::default()).unwrap_err();
         }
@@ -324,6 +332,7 @@ mod tests {
                         compression
                     )
                 );
+
                 let [before, after] = [&original, &kept].map(|batch| batch.records(LIMIT).unwrap());
                 let expected: Vec<_> = before
                     .iter()
@@ -340,6 +349,7 @@ mod tests {
                     Some(kept.max_timestamp),
                     after.iter().map(|record| record.timestamp).max()
                 );
+
                 // Once there is a horizon, it stays.
                 let again = retain_records(kept.header(), kept.body_slice(), LIMIT, None, |_| true)
                     .unwrap();

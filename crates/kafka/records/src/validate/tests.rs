@@ -94,6 +94,7 @@ fn wants_exactly_one_batch() {
             "the record batch cannot be read",
         ),
     ];
+
     for (bytes, expected) in cases {
         assert_eq!(one_batch(bytes).unwrap_err().to_string(), expected);
     }
@@ -101,6 +102,7 @@ fn wants_exactly_one_batch() {
         one_batch(batch.bytes().slice(..70)).unwrap_err().kind(),
         Kind::Corrupt
     );
+
     for (magic, kind) in [
         (0, Kind::Invalid),
         (1, Kind::Invalid),
@@ -115,11 +117,13 @@ fn wants_exactly_one_batch() {
             "magic {magic}"
         );
     }
+
     // What follows is no batch, or only a part of one.
     for more in [1, 16, 17, batch.bytes().len() - 1] {
         let bytes = [&batch.bytes()[..], &batch.bytes()[..more]].concat();
         assert_eq!(one_batch(bytes.into()).unwrap(), batch, "{more} bytes more");
     }
+
     let noise = [&batch.bytes()[..], &[0xff; 20]].concat();
     assert_eq!(one_batch(noise.into()).unwrap_err().kind(), Kind::Corrupt);
     one_batch(batch.into_bytes()).unwrap();
@@ -169,6 +173,7 @@ fn refuses_a_header_that_no_client_may_send() {
         ),
         (|h| h.attributes.0 |= 5, Invalid, unreadable),
     ];
+
     for (change, kind, text) in cases {
         check_all(
             &with_header(&good, change),
@@ -176,10 +181,12 @@ fn refuses_a_header_that_no_client_may_send() {
             Err((kind, text)),
         );
     }
+
     let idempotent = with_header(&good, |h| {
         (h.producer_id, h.producer_epoch, h.base_sequence) = (ProducerId(1), ProducerEpoch(0), 0);
     });
     check_all(&idempotent, Rules::default(), Ok(()));
+
     let mut flipped = good.bytes().to_vec();
     *flipped.last_mut().unwrap() ^= 1;
     let flipped = RecordBatch::parse(flipped.into()).unwrap();
@@ -194,6 +201,7 @@ fn timestamps_lie_around_now() {
         ..Rules::default()
     };
     let window = "timestamp {} is not between 1699999999900 and 1700000000010";
+
     for compression in [Compression::None, Compression::Lz4] {
         for edge in [NOW - 100, NOW, NOW + 10, -1] {
             check_all(
@@ -202,6 +210,7 @@ fn timestamps_lie_around_now() {
                 Ok(()),
             );
         }
+
         for beyond in [NOW - 101, NOW + 11, -2, i64::MIN, i64::MAX] {
             let batch = build(compression, &[(beyond, true), (NOW, true), (beyond, false)]);
             let reason = window.replace("{}", &beyond.to_string());
@@ -222,6 +231,7 @@ fn timestamps_lie_around_now() {
                 },
                 Err((Kind::InvalidTimestamp, &reason)),
             );
+
             // The broker's own clock needs no window.
             let rules = Rules {
                 timestamp_type: TimestampType::LogAppendTime,
@@ -230,6 +240,7 @@ fn timestamps_lie_around_now() {
             check_all(&batch, rules, Ok(()));
         }
     }
+
     let all_of_time = Rules {
         timestamp_after_max_ms: i64::MAX,
         ..Rules::default()
@@ -262,6 +273,7 @@ fn a_compacted_topic_needs_keys_at_every_depth() {
             NOW,
         )
         .unwrap_err();
+
         let no_key = |index| RecordError {
             index,
             reason: RecordReason::NoKey,
@@ -276,12 +288,14 @@ fn a_compacted_topic_needs_keys_at_every_depth() {
                 "2 records are refused, the first (index 1) because a record of a compacted topic needs a key",
             )),
         );
+
         let one = "1 record is refused, the first (index 0) because a record of a compacted topic needs a key";
         check_all(
             &build(compression, &[(NOW, false)]),
             rules,
             Err((Kind::Invalid, one)),
         );
+
         // One bad timestamp decides what the producer is told, as in Kafka.
         let batch = build(compression, &[(NOW, false), (NOW + 11, true)]);
         assert_eq!(
@@ -334,6 +348,7 @@ fn what_records_say_against_their_header_shows_in_depth_only() {
                 },
                 Ok(()),
             );
+
             let expected = if compression == Compression::None {
                 unreadable
             } else {
@@ -375,6 +390,7 @@ fn offsets_that_do_not_count_up_are_given_anew() {
                 };
                 sent.append_at(Offset(delta), &record).unwrap();
             }
+
             let sent = with_header(&RecordBatch::parse(sent.build()).unwrap(), |h| {
                 h.last_offset_delta = 2
             });
@@ -389,6 +405,7 @@ fn offsets_that_do_not_count_up_are_given_anew() {
                 accepted.header.compression().unwrap(),
                 codec.map_or(compression, Codec::compression)
             );
+
             let records = Records::open(&accepted.header, accepted.body, 1 << 20).unwrap();
             let read = records.iter().map(Result::unwrap);
             let read: Vec<_> = read
@@ -401,6 +418,7 @@ fn offsets_that_do_not_count_up_are_given_anew() {
                     )
                 })
                 .collect();
+
             let expected = [(0, 0), (1, 7), (2, 900)];
             let expected =
                 expected.map(|(i, delta)| (i, NOW - 1000 * delta, vec![i as u8; 100_000], 1));
@@ -422,6 +440,7 @@ fn a_mark_of_log_append_time_is_the_brokers_to_set() {
             })
         };
         check_all(&marked(NOW), Rules::default(), Ok(()));
+
         let create_time = Rules {
             depth: Depth::All,
             ..Rules::default()
@@ -436,6 +455,7 @@ fn a_mark_of_log_append_time_is_the_brokers_to_set() {
             (TimestampType::CreateTime, NOW, -1)
         );
         accepted.header.verify_crc(&accepted.body).unwrap();
+
         let refused = Err((
             Kind::InvalidTimestamp,
             "a producer cannot set log append time",
@@ -497,6 +517,7 @@ fn what_another_codec_makes_too_large_is_refused() {
             accepted,
             "{codec}"
         );
+
         let refused = for_produce_within(&sent, &rules, size - 1, NOW).unwrap_err();
         assert!(
             matches!(refused, ValidationError::Unreadable(Error::TooLarge { .. })),
@@ -552,6 +573,7 @@ fn a_topic_with_a_codec_of_its_own_gets_it() {
             let accepted = for_produce(&batch, &rules, NOW).unwrap();
             assert_eq!(accepted.header.compression().unwrap(), to);
             accepted.header.verify_crc(&accepted.body).unwrap();
+
             let records = Records::open(&accepted.header, accepted.body.clone(), 1000).unwrap();
             assert_eq!(records.iter().map(Result::unwrap).count(), 2);
             if from == to {
@@ -575,6 +597,7 @@ fn a_bomb_is_refused() {
             ..NewRecord::default()
         })
         .unwrap();
+
     let batch = RecordBatch::parse(builder.build()).unwrap();
     let rules = Rules {
         compacted: true,

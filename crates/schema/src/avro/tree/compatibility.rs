@@ -54,10 +54,12 @@ impl<'a> Comparison<'a> {
         if self.steps > MAX_STEPS {
             return Vec::new();
         }
+
         if let Some(known) = self.results.get(&(reader, writer)) {
             self.steps += known.len();
             return known.clone();
         }
+
         self.results.insert((reader, writer), Vec::new());
         self.depth += 1;
         let mut found = self.types(reader, writer);
@@ -224,12 +226,14 @@ impl<'a> Comparison<'a> {
                 advice,
             };
         }
+
         let description =
             format!("{subject} has no default in the reader, and the writer does not have it");
         let advice = format!(
             "give `{}` a default; if it was renamed, list its other name in `aliases`",
             field.name
         );
+
         // The default of an enum stands for unknown symbols, not for a missing field. Java reports that as a wrong type.
         let (kind, path) = match self.reader[field.type_].kind {
             Kind::Enum {
@@ -254,6 +258,7 @@ impl<'a> Comparison<'a> {
         {
             return Vec::new();
         }
+
         if let (
             Kind::Enum { symbols, .. },
             Kind::Enum {
@@ -263,6 +268,7 @@ impl<'a> Comparison<'a> {
         {
             self.steps += symbols.len() + written.len();
         }
+
         let wanted = reader.full_name();
         let written = writer.full_name();
         let mut found = Vec::new();
@@ -275,6 +281,7 @@ impl<'a> Comparison<'a> {
                 advice,
             });
         };
+
         if reader.kind.keyword() != writer.kind.keyword() {
             let advice = match writer.kind {
                 Kind::Null => "keep \"null\" in the reader's type".to_owned(),
@@ -292,6 +299,7 @@ impl<'a> Comparison<'a> {
             );
             return found;
         }
+
         if !reader.reads_name_of(writer) {
             let reason = format!("has the type {written} in the writer and {wanted} in the reader");
             add(
@@ -301,6 +309,7 @@ impl<'a> Comparison<'a> {
                 format!("keep the name, or add \"{written}\" to the `aliases` of {wanted}"),
             );
         }
+
         match (&reader.kind, &writer.kind) {
             (Kind::Fixed(wanted), Kind::Fixed(written)) if wanted != written => {
                 let reason =

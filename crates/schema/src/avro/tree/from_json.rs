@@ -83,6 +83,7 @@ impl Encoder<'_> {
             .steps
             .checked_sub(1)
             .ok_or_else(|| Error::data("the record has too many values"))?;
+
         let tree = self.tree;
         match (&tree[id].kind, &json.content) {
             _ if depth == MAX_VALUE_DEPTH => Err(too_deep()),
@@ -155,6 +156,7 @@ impl Encoder<'_> {
     fn union(&mut self, id: NodeId, branches: &[NodeId], json: &Json, depth: usize) -> Result<()> {
         let tree = self.tree;
         let start = self.out.len();
+
         // Text stands for a time only where no other branch can be meant.
         let is_ambiguous = json.as_str().is_some() && tree.only_value(branches).is_none();
         let may_fit =
@@ -178,6 +180,7 @@ impl Encoder<'_> {
                     value,
                 ))
             });
+
         // A map or a record may look like the form with a name. The form that records are printed in goes first.
         let only = tree.only_value(branches);
         let (first, last) = if only.is_some() {
@@ -186,6 +189,7 @@ impl Encoder<'_> {
             (named, None)
         };
         let mut cause = None;
+
         for (index, value) in first.into_iter().chain(plain).chain(last) {
             count(self.out, index);
             let Err(error) = self.value(branches[index], value, depth) else {
@@ -289,6 +293,7 @@ impl Encoder<'_> {
             }
             _ => self.tree.describe(id),
         };
+
         let found = match json.content {
             Content::Array(_) => "an array".to_owned(),
             Content::Object(_) => "an object".to_owned(),

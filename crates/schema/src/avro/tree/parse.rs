@@ -43,17 +43,20 @@ impl Tree {
             defined: HashMap::new(),
             undefined: HashMap::new(),
         };
+
         for (name, text) in used {
             let root = parser
                 .document(text)
                 .map_err(|error| error.in_reference(name))?;
             parser.tree.referenced.push(root);
         }
+
         // The references are registered already, so their flaws do not count.
         parser.tree.flaw = None;
         let own = parser.tree.nodes.len();
         parser.tree.root = parser.document(text)?;
         parser.check_defaults(own);
+
         let tree = parser.tree;
         // The printers stop at the referenced types, or go into them.
         for known in [&[][..], &tree.referenced] {
@@ -86,6 +89,7 @@ impl Tree {
             return false;
         }
         *checks -= 1;
+
         let mut is_valid =
             |id: NodeId, json: &Json| self.is_default_of(id, json, depth + 1, checks);
         match (&self[id].kind, &json.content) {
@@ -124,6 +128,7 @@ impl Tree {
                 .map(|(name, value)| (name.to_owned(), value.fingerprint()))
                 .collect()
         };
+
         let is_same = |left: &NodeId, right: &NodeId| {
             left == right
                 || (self[*left].name.is_none() && self.is_same(&self[*left], &self[*right]))
@@ -191,6 +196,7 @@ impl<'a> Parser<'a> {
         } else {
             self.type_(&Json::parse(text, true)?, "", 0)?
         };
+
         match self.undefined.iter().min_by_key(|(_, (_, offset))| *offset) {
             None => Ok(root),
             Some((name, (_, offset))) => Err(ParseError::at(
@@ -248,6 +254,7 @@ impl<'a> Parser<'a> {
         if let Some(id) = known.or_else(|| self.undefined.get(&full).map(|(id, _)| id)) {
             return *id;
         }
+
         let id = self.add(Kind::Fixed(0), Members::default());
         self.tree.nodes[id.0].name = Some(Box::new(Name {
             full: full.clone(),
@@ -366,6 +373,7 @@ impl<'a> Parser<'a> {
             name: Some(name),
             properties,
         };
+
         if let Some(&known) = self.defined.get(&full) {
             if self.tree.is_same(&self.tree[known], &node) {
                 return Ok(known);
@@ -375,6 +383,7 @@ impl<'a> Parser<'a> {
                 format!("{full} is defined twice; rename one, or use its name alone"),
             ));
         }
+
         let id = match self.undefined.remove(&full) {
             Some((id, _)) => id,
             None => self.add(Kind::Null, Members::default()),
@@ -394,17 +403,20 @@ impl<'a> Parser<'a> {
         for part in full.split('.') {
             self.check_name(written, part);
         }
+
         if Kind::primitive(&full).is_some() {
             return Err(self.error(
                 written,
                 format!("{full} is a primitive type; choose another name"),
             ));
         }
+
         let mut aliases = Vec::new();
         for alias in self.aliases(json) {
             self.check_name(json, split_name(&alias).1);
             aliases.push(full_name(&alias, split_name(&full).0));
         }
+
         Ok(Box::new(Name {
             full,
             doc: doc(json),
@@ -467,6 +479,7 @@ impl<'a> Parser<'a> {
             }
             symbols.push(symbol.into());
         }
+
         let wanted = json
             .get("default")
             .filter(|default| default.as_str().is_some());
@@ -520,6 +533,7 @@ impl<'a> Parser<'a> {
             }
             known.filter(|known| *known != "ascending")
         });
+
         let mut default = json.get("default").cloned();
         // A number may be written as a string, since JSON has no NaN.
         if let (Kind::Float | Kind::Double, Some(default)) = (&self.tree[type_].kind, &mut default)
@@ -530,6 +544,7 @@ impl<'a> Parser<'a> {
         {
             default.content = Content::Number(java::double_to_string(number).into());
         }
+
         let is_free = |name: &str| !RESERVED_IN_FIELDS.contains(&name);
         let properties = json
             .as_object()
@@ -564,6 +579,7 @@ impl<'a> Parser<'a> {
                     && matches!(default.as_str(), Some("NaN" | "Infinity" | "-Infinity"));
                 !is_special && !tree.is_default_of(field.type_, default, 0, &mut checks)
             });
+
         let Some((field, default)) = invalid.filter(|_| tree.flaw.is_none()) else {
             return;
         };

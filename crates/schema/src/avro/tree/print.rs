@@ -123,6 +123,7 @@ impl Printer<'_> {
                 .as_deref()
                 .filter(|doc| !(self.normalizes && doc.is_empty())),
         );
+
         match &node.kind {
             Kind::Record { fields, .. } => {
                 self.out.raw(",\"fields\":[");
@@ -139,6 +140,7 @@ impl Printer<'_> {
             Kind::Fixed(size) => self.out.raw(&format!(",\"size\":{size}")),
             _ => {}
         }
+
         self.properties(&node.properties, logical_properties(node));
         self.aliases(&name.aliases, Some(namespace));
         self.out.raw("}");
@@ -160,6 +162,7 @@ impl Printer<'_> {
                 .unwrap_or(default)
                 .write(&mut self.out, self.layout);
         }
+
         self.text("order", field.order);
         self.aliases(&field.aliases, None);
         self.properties(&field.properties, &[]);
@@ -193,6 +196,7 @@ impl Printer<'_> {
                     .unwrap_or(first.len())
             });
         }
+
         for (name, value) in list {
             self.key(name);
             value.write(&mut self.out, self.layout);

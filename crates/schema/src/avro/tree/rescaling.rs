@@ -40,6 +40,7 @@ impl Rescaling {
                 fixed_size,
             });
         }
+
         let from_nanos = TimeType::of(writer)?.unit_nanos;
         let to_nanos = TimeType::of(reader)?.unit_nanos;
         (from_nanos != to_nanos).then_some(Self::Time {

@@ -65,6 +65,7 @@ impl Resolver {
             size: 0,
         };
         planner.step_for(reader.root, writer.root);
+
         let mut steps = Vec::new();
         while let Some(&(reader, writer)) = planner.pairs.get(steps.len()) {
             steps.push(planner.plan(reader, writer));
@@ -163,12 +164,14 @@ impl Resolver {
             self.run(step, input, out, depth)?;
             items += 1;
         }
+
         if items > 0 {
             let end = out.len();
             long(out, items);
             let length = out.len() - end;
             out[start..].rotate_right(length);
         }
+
         out.push(0);
         Ok(())
     }
@@ -190,6 +193,7 @@ impl Resolver {
             }
             bounds.push(out.len());
         }
+
         let in_writers_order = bounds[0]..out.len();
         for source in wanted {
             match source {
@@ -199,6 +203,7 @@ impl Resolver {
                     .map(|()| out.extend(bytes))?,
             }
         }
+
         out.drain(in_writers_order);
         Ok(())
     }
@@ -264,6 +269,7 @@ impl Planner<'_> {
                 "the record has a value of the type {written}, which cannot be read as {wanted}"
             ))
         };
+
         let same_value =
             || Rescaling::between(wanted, written).map_or(Step::Copy(writer), Step::Rescale);
         match (&wanted.kind, &written.kind) {

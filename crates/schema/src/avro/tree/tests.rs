@@ -83,6 +83,7 @@ fn stored_schemas_may_have_what_new_ones_may_not() {
             refusal(text)
         );
     }
+
     parse(&record(
         r#"{"name":"a","type":["string","null"],"default":null},{"name":"b","type":"float","default":"NaN"}"#,
     ))
@@ -174,6 +175,7 @@ fn incompatibilities_name_the_field_the_reason_and_the_way_out() {
         ))
     };
     let typed = |type_: &str| record(&format!(r#"{{"name":"a","type":{type_}}}"#));
+
     for (reader, writer, expected) in [
         (
             home(r#"{"name":"zip","type":"int"}"#),
@@ -237,6 +239,7 @@ fn json_is_validated_and_completed() {
             Err(error) => format!("{error}{bytes:?}"),
         }
     };
+
     for (json, expected) in [
         (
             r#"{"id":9007199254740993}"#,
@@ -285,6 +288,7 @@ fn damaged_records_are_errors() {
             "{schema}: {error}"
         );
     }
+
     let deep = format!("{}null{}", r#"{"next":"#.repeat(490), "}".repeat(490));
     assert!(
         parse(&list)

@@ -38,6 +38,7 @@ impl Tree {
             out,
         }
         .value(self.root, 0)?;
+
         match input.left() {
             0 => Ok(()),
             left => Err(Error::data(format!(

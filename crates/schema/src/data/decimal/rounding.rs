@@ -80,6 +80,7 @@ fn quotient(dividend: &BigInt, divisor: &BigInt, rounding: Rounding) -> BigInt {
     if remainder.sign() == Sign::NoSign {
         return truncated;
     }
+
     let is_positive = dividend.sign() == divisor.sign();
     let to_half = || (remainder.magnitude() * 2_u32).cmp(divisor.magnitude());
     let away_from_zero = match rounding {
@@ -90,6 +91,7 @@ fn quotient(dividend: &BigInt, divisor: &BigInt, rounding: Rounding) -> BigInt {
         Rounding::Floor => !is_positive,
         Rounding::Ceiling => is_positive,
     };
+
     match (away_from_zero, is_positive) {
         (false, _) => truncated,
         (true, true) => truncated + 1,
@@ -124,6 +126,7 @@ mod tests {
                 "{number}"
             );
         }
+
         let large = decimal(&format!("{}.5", "9".repeat(50)));
         assert_eq!(
             large.round(0, HalfUp),

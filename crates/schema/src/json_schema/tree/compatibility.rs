@@ -162,6 +162,7 @@ impl Changes {
             writer.length.min,
             reader.length.min,
         );
+
         let writer = writer.pattern.as_ref().map(|it| &it.text);
         let reader = reader.pattern.as_ref().map(|it| &it.text);
         let (verdict, kind) = match (writer, reader) {
@@ -202,6 +203,7 @@ impl Changes {
         ] {
             self.limit(keyword, kinds, writer.as_ref(), reader.as_ref());
         }
+
         let divisors = (writer.multiple_of.as_ref(), reader.multiple_of.as_ref());
         let change = match divisors {
             (None, None) => None,
@@ -216,11 +218,13 @@ impl Changes {
             }
             _ => Some((Breaking, "MULTIPLE_OF_CHANGED")),
         };
+
         if let Some((verdict, kind)) = change {
             self.add_with(verdict, kind, "multipleOf", &|| {
                 Some(shown(divisors.0, divisors.1))
             });
         }
+
         match (writer.is_integer, reader.is_integer) {
             (true, false) => self.add(Compatible, "TYPE_EXTENDED", ""),
             (false, true) => {
@@ -297,6 +301,7 @@ impl Tree {
             depth: 0,
             steps: 0,
         };
+
         loop {
             let changes = comparison.compare(writer.root, self.root)?;
             let known = comparison.breaking.len();
@@ -360,6 +365,7 @@ impl Comparison<'_> {
         self.depth += 1;
         self.schemas(writer, reader, &mut changes)?;
         self.depth -= 1;
+
         // What is kept counts too, which bounds the memory.
         self.spend(
             4 + changes
@@ -368,6 +374,7 @@ impl Comparison<'_> {
                 .map(|change| 3 + change.path.len() / 32)
                 .sum::<usize>(),
         )?;
+
         let changes = Rc::new(changes);
         self.results.insert(pair, Some(Rc::clone(&changes)));
         Some(changes)
@@ -395,6 +402,7 @@ impl Comparison<'_> {
         if self.lists_all {
             self.annotations(writer, reader, changes);
         }
+
         match (written, read) {
             (Kind::Object(writer), Kind::Object(reader)) => self.objects(writer, reader, changes),
             (Kind::Array(writer), Kind::Array(reader)) => self.arrays(writer, reader, changes),
@@ -436,6 +444,7 @@ impl Comparison<'_> {
                 .find_map(|keyword| tree[id].annotations.get(keyword))
                 .map(Json::fingerprint)
         };
+
         for (keywords, kind) in [
             (&["$id", "id"][..], "ID_CHANGED"),
             (&["title"], "TITLE_CHANGED"),
@@ -471,6 +480,7 @@ impl Comparison<'_> {
             }
             _ => (Vec::new(), ""),
         };
+
         for (writer, reader) in &candidates {
             let inner = self.compare(*writer, *reader)?;
             if !inner.breaks {
@@ -481,6 +491,7 @@ impl Comparison<'_> {
                 return Some(());
             }
         }
+
         // Connect's decimals are bytes, whether they are written as numbers or as strings.
         let is_bytes =
             |tree: &Tree, id: NodeId| tree[id].annotations.text("connect.type") == Some("bytes");
@@ -543,9 +554,11 @@ impl Comparison<'_> {
         {
             self.nested(written[index], read[partner], &path(index), changes)?;
         }
+
         if partners.iter().flatten().count() == written.len().min(read.len()) {
             return Some(());
         }
+
         // The first branches without a partner are most likely two versions of one.
         let taken: BTreeSet<usize> = partners.iter().flatten().copied().collect_set();
         let left = partners.iter().position(Option::is_none)?;
@@ -584,6 +597,7 @@ impl Changes {
             }
             self.add(Compatible, "COMBINED_TYPE_EXTENDED", "");
         }
+
         match writer.distinct.len().cmp(&reader.distinct.len()) {
             std::cmp::Ordering::Less if reader.criterion == Criterion::All => {
                 self.add(Breaking, "PRODUCT_TYPE_EXTENDED", "");

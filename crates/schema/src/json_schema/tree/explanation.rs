@@ -99,6 +99,7 @@ fn subject(path: &str) -> (String, &str) {
             _ => keyword = part,
         }
     }
+
     (
         if name.is_empty() {
             "the value".to_owned()

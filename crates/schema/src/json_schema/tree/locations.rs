@@ -97,6 +97,7 @@ impl<'a> Locations<'a> {
         };
         locations.add(String::new(), root, &scope);
         locations.index(root, &outside);
+
         for (document, (name, json)) in (1..).zip(references) {
             let base = join(&scope.base, name.trim_end_matches('#'));
             let outside = Scope {
@@ -131,6 +132,7 @@ impl<'a> Locations<'a> {
                     if id.is_some_and(|id| !id.starts_with('#')) {
                         self.add(scope.base.to_string(), json, &scope);
                     }
+
                     let in_id = id
                         .and_then(|id| id.split_once('#'))
                         .map(|(_, anchor)| anchor);
@@ -164,12 +166,14 @@ impl<'a> Locations<'a> {
                 .find(|(name, (_, scope))| ends_so(name) || ends_so(&scope.base))
                 .map(|(_, it)| it)
         };
+
         let (mut json, mut scope) = self
             .by_uri
             .get(&join(&from.base, address))
             .or_else(by_name)?
             .clone();
         let fragment = percent_decode(fragment);
+
         let Some(pointer) = fragment
             .strip_prefix('/')
             .filter(|pointer| !pointer.is_empty())
@@ -183,6 +187,7 @@ impl<'a> Locations<'a> {
                     .cloned()
             };
         };
+
         let mut parts = pointer
             .split('/')
             .map(|part| part.replace("~1", "/").replace("~0", "~"))
@@ -217,6 +222,7 @@ fn join(base: &str, relative: &str) -> String {
     {
         return relative.to_owned();
     }
+
     let authority = base.find("://").map(|at| {
         base[at + 3..]
             .find('/')
@@ -229,6 +235,7 @@ fn join(base: &str, relative: &str) -> String {
         path.rsplit_once('/').map_or("", |(folder, _)| folder)
     };
     let mut segments = Vec::new();
+
     for segment in folder.split('/').chain(relative.split('/')) {
         match segment {
             "" | "." => {}
@@ -236,6 +243,7 @@ fn join(base: &str, relative: &str) -> String {
             segment => segments.push(segment),
         }
     }
+
     let before = if origin.is_empty() { "" } else { "/" };
     let after = if relative.ends_with('/') { "/" } else { "" };
     format!("{origin}{before}{}{after}", segments.join("/"))

@@ -10,6 +10,7 @@ pub(super) fn maximum_matching(
 ) -> Option<Vec<Option<usize>>> {
     let mut partners = vec![None; left];
     let mut owners = vec![None::<usize>; right];
+
     // Branches mostly keep their order, so the one after the last partner is tried first.
     let mut next = 0;
     for item in 0..left {
@@ -25,6 +26,7 @@ pub(super) fn maximum_matching(
                     break;
                 }
             }
+
             if end.is_none() {
                 from.resize(right, None);
                 for (other, owner) in owners.iter().enumerate() {
@@ -37,6 +39,7 @@ pub(super) fn maximum_matching(
                 }
             }
         }
+
         next = end.map_or(next, |(_, other)| other + 1);
         while let Some((current, other)) = end {
             owners[other] = Some(current);

@@ -94,11 +94,13 @@ impl Tree {
             owner: NodeId(0),
             flaw: None,
         };
+
         let root = parser.enqueue((root, scope));
         while let Some((id, location)) = parser.queue.pop_front() {
             (parser.owner, parser.current) = (id, location);
             parser.read()?;
         }
+
         let Parser {
             mut nodes, flaw, ..
         } = parser;
@@ -220,12 +222,14 @@ impl<'a> Parser<'a> {
                 for keyword in [id, "title", "description"] {
                     self.typed(keyword, "a string", Json::as_str);
                 }
+
                 // Confluent's registry drops the ids of the newer drafts.
                 let id = if self.is_modern() { "title" } else { id };
                 let keeps = |name: &str| {
                     name == id || ANNOTATIONS.contains(&name) || name.starts_with("connect.")
                 };
                 self.nodes[self.owner.0].annotations = members.filtered(&keeps);
+
                 let mut kinds = self.kinds()?;
                 if kinds.len() > 1 {
                     let is_list = self.get("type").is_some_and(|it| it.as_array().is_some());
@@ -266,6 +270,7 @@ impl<'a> Parser<'a> {
                 return Ok(kinds);
             }
         }
+
         kinds.extend(
             self.typed("enum", "an array", Json::as_array)
                 .map(|values| Kind::Enum(values.to_vec())),
@@ -290,6 +295,7 @@ impl<'a> Parser<'a> {
                 }));
             }
         }
+
         kinds.extend(self.get("not").map(|json| Kind::Not(self.child(json))));
         kinds.extend(self.since(Draft::Six, "const").cloned().map(Kind::Const));
         self.types(&mut kinds)?;
@@ -334,6 +340,7 @@ impl<'a> Parser<'a> {
                 names.push(name);
             }
         }
+
         if written.is_some_and(|json| json.as_array().is_some()) {
             let parts = named
                 .into_iter()
@@ -343,6 +350,7 @@ impl<'a> Parser<'a> {
         } else {
             kinds.append(&mut named);
         }
+
         for (name, keywords) in KEYWORDS {
             let modern = MODERN_KEYWORDS
                 .iter()
@@ -439,6 +447,7 @@ impl<'a> Parser<'a> {
                 self.typed(exclusive, "a boolean in draft 4", Json::as_bool) == Some(true);
             (limit.clone(), limit.filter(|_| is_exclusive))
         };
+
         let (minimum, exclusive_minimum) = limits("minimum", "exclusiveMinimum");
         let (maximum, exclusive_maximum) = limits("maximum", "exclusiveMaximum");
         let not_zero = |json: &Json| {
@@ -471,6 +480,7 @@ impl<'a> Parser<'a> {
             ..Array::default()
         };
         array.is_unique = self.typed("uniqueItems", "a boolean", Json::as_bool) == Some(true);
+
         let items = self.get("items");
         let prefix = self
             .is_modern()
@@ -490,6 +500,7 @@ impl<'a> Parser<'a> {
                 )
             }
         };
+
         // Before 2020-12, `additionalItems` has no effect on values unless `items` is a list.
         array.limits_rest = self.is_modern() || items.is_some_and(|it| it.as_array().is_some());
         array.prefix = prefix.iter().map(|json| self.child(json)).collect();
@@ -500,6 +511,7 @@ impl<'a> Parser<'a> {
         array.contains = self
             .since(Draft::Six, "contains")
             .map(|json| self.child(json));
+
         if self.is_modern() && array.contains.is_some() {
             let bounds = self.bounds("minContains", "maxContains");
             array.contained = Bounds {
@@ -518,6 +530,7 @@ impl<'a> Parser<'a> {
         for (name, json) in self.members("properties") {
             object.properties.push((name.into(), self.child(json)));
         }
+
         object.by_name = (0..object.properties.len()).collect();
         object
             .by_name
@@ -525,6 +538,7 @@ impl<'a> Parser<'a> {
         object.required = self
             .typed("required", "an array with the names of properties", names)
             .unwrap_or_default();
+
         for (text, json) in self.members("patternProperties") {
             match pattern(text) {
                 Some(pattern) => object.patterns.push((pattern, self.child(json))),
@@ -538,6 +552,7 @@ impl<'a> Parser<'a> {
                 ),
             }
         }
+
         object.additional = self.additional(self.get("additionalProperties"));
         object.unevaluated = self
             .since(Draft::Modern, "unevaluatedProperties")
@@ -545,6 +560,7 @@ impl<'a> Parser<'a> {
         object.names = self
             .since(Draft::Six, "propertyNames")
             .map(|json| self.child(json));
+
         let keywords = if self.is_modern() {
             &["dependentRequired", "dependentSchemas"][..]
         } else {
@@ -607,6 +623,7 @@ fn pattern(text: &str) -> Option<Pattern> {
             _ => {}
         }
     }
+
     (groups == 0 && !in_class).then(|| Pattern {
         text: text.into(),
         compiled: OnceLock::new(),

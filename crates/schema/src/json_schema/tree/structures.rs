@@ -126,6 +126,7 @@ impl Comparison<'_> {
                 )?,
             }
         }
+
         for (name, read) in reader
             .properties
             .iter()
@@ -140,6 +141,7 @@ impl Comparison<'_> {
                 changes,
             )?;
         }
+
         self.dependencies(writer, reader, changes)?;
         self.additional(writer.additional, reader.additional, &PROPERTIES, changes)?;
         self.unevaluated(writer.unevaluated, reader.unevaluated, &PROPERTIES, changes)?;
@@ -195,6 +197,7 @@ impl Comparison<'_> {
                 changes,
             )?;
         }
+
         let (verdict, kind) = match (content, is_required, self.reader.has_default(id)) {
             (Content::Open, ..) if matches!(self.reader[id].kind, Kind::Any) => (
                 Compatible,
@@ -289,6 +292,7 @@ impl Comparison<'_> {
             };
             changes.add(verdict, kind, &path(name));
         }
+
         self.spend(
             reader.dependent_required.len()
                 + reader.dependent_schemas.len()
@@ -301,12 +305,14 @@ impl Comparison<'_> {
         {
             changes.add(Breaking, "DEPENDENCY_ARRAY_ADDED", &path(name));
         }
+
         for (name, written) in &writer.dependent_schemas {
             match reader.dependent_schemas.get(name) {
                 Some(read) => _ = self.nested(*written, *read, &path(name), changes)?,
                 None => changes.add(Compatible, "DEPENDENCY_SCHEMA_REMOVED", &path(name)),
             }
         }
+
         for name in reader
             .dependent_schemas
             .keys()
@@ -375,6 +381,7 @@ impl Comparison<'_> {
             (None, Some(_)) => changes.add(Breaking, "SCHEMA_ADDED", "items"),
             (None, None) => {}
         }
+
         self.prefixes(writer, reader, changes)?;
         self.additional(writer.additional, reader.additional, &ITEMS, changes)?;
         self.unevaluated(writer.unevaluated, reader.unevaluated, &ITEMS, changes)?;
@@ -395,6 +402,7 @@ impl Comparison<'_> {
             (false, true) => changes.add(Breaking, "UNIQUE_ITEMS_ADDED", "uniqueItems"),
             _ => {}
         }
+
         changes.count(
             "maxContains",
             limit_kinds!("MAX_CONTAINS"),

@@ -111,6 +111,7 @@ fn references_are_found_by_pointer_id_anchor_and_name() {
             r#"{"$id":"http://example.invalid/integer","type":"integer"}"#,
         ),
     ];
+
     for text in [
         r#"{"$ref":"types/id.json#/definitions/Id"}"#,
         r#"{"$id":"http://example.invalid/v1/order.json","$ref":"http://example.invalid/v1/int.json"}"#,
@@ -130,12 +131,14 @@ fn references_are_found_by_pointer_id_anchor_and_name() {
             "{text}"
         );
     }
+
     for anything in [
         r##"{"$ref":"#"}"##,
         r#"{"$ref":"http://json-schema.org/draft-07/schema#"}"#,
     ] {
         assert_eq!(complaint(&parse(anything), "{}"), "");
     }
+
     let changed = parse_with(r#"{"$ref":"a"}"#, &[("a", r#"{"type":"string"}"#)]).unwrap();
     assert_eq!(
         changed.incompatibilities(&parse("{\"type\":\"null\"}"), Policy::Strict)[0].kind,
@@ -153,6 +156,7 @@ fn incompatibilities_name_the_property_the_reason_and_the_way_out() {
             "",
         )
     };
+
     for (reader, writer, kind, expected) in [
         (
             object(a, ""),
@@ -235,6 +239,7 @@ fn a_cycle_hides_no_incompatibility() {
         )
     };
     assert_eq!(differences(&schema("number"), &schema("integer")), []);
+
     let only_b = schema("number").replacen(
         r##""anyOf":[{"$ref":"#/definitions/A"},{"$ref":"#/definitions/B"}]"##,
         r##""$ref":"#/definitions/B""##,
@@ -270,11 +275,13 @@ fn large_comparisons_end() {
         differences(&chain(1_000, "null"), &chain(1_000, "null"))[0].kind,
         "SCHEMA_TOO_COMPLEX"
     );
+
     let nested = |open: &str| format!("{}{{}}{}", open.repeat(240), "]}".repeat(240));
     assert_eq!(
         differences(&nested(r#"{"anyOf":["#), &nested(r#"{"anyOf":["#)),
         []
     );
+
     let choices = |first: usize| {
         format!(
             r#"{{"oneOf":[{}]}}"#,

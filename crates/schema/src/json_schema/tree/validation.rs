@@ -172,6 +172,7 @@ impl Validator<'_> {
                 .iter()
                 .try_for_each(|part| self.check(*part, json));
         }
+
         let mut matches = 0;
         let mut cause = None::<Box<Failure>>;
         let depth = |failure: &Failure| {
@@ -181,6 +182,7 @@ impl Validator<'_> {
                 0
             }
         };
+
         for part in &combination.parts {
             match self.check(*part, json) {
                 Ok(()) if combination.criterion == Criterion::Any => return Ok(()),
@@ -198,6 +200,7 @@ impl Validator<'_> {
                 Err(_) => {}
             }
         }
+
         match (matches, cause) {
             (0, Some(cause)) => Err(cause),
             _ => require(matches == 1, || {
@@ -227,11 +230,13 @@ impl Validator<'_> {
                     })?;
                 }
             }
+
             if let Some(schema) = array.unevaluated
                 && !self.evaluates(self.tree[id].owner, id, json, Member::Item(index, item))?
             {
                 self.check_at(&index, schema, item)?;
             }
+
             require(!array.is_unique || seen.insert(item.fingerprint()), || {
                 format!("has the item {item} twice")
             })?;
@@ -241,6 +246,7 @@ impl Validator<'_> {
                     .map_or(Ok(false), |schema| self.accepts(schema, item))?,
             );
         }
+
         let bounds = Bounds {
             min: array.contained.min.or(array.contains.map(|_| 1)),
             ..array.contained
@@ -260,6 +266,7 @@ impl Validator<'_> {
                 format!("lacks the required property `{name}`")
             })?;
         }
+
         for (name, value) in members.iter() {
             self.property(object, name, value)?;
             if let Some(schema) = object.dependent_schemas.get(name) {
@@ -279,12 +286,14 @@ impl Validator<'_> {
         for (pattern, schema) in &object.patterns {
             schemas.extend(occurs(pattern, name)?.then_some(*schema));
         }
+
         if schemas.is_empty() {
             require(object.additional != Additional::Forbidden, || {
                 format!("has `{name}`, which the schema does not allow")
             })?;
             schemas.extend(object.additional.schema());
         }
+
         if let Some(schema) = object.names {
             self.check_at(
                 &name,
@@ -295,6 +304,7 @@ impl Validator<'_> {
                 },
             )?;
         }
+
         schemas
             .into_iter()
             .try_for_each(|schema| self.check_at(&name, schema, value))
@@ -327,6 +337,7 @@ impl Validator<'_> {
                     {
                         return Ok(true);
                     }
+
                     pending.extend(
                         object
                             .dependent_schemas
@@ -428,6 +439,7 @@ fn check_number(schema: &Number, json: &Json) -> Outcome {
         !schema.is_integer || is_multiple(&number, &1.into()),
         || format!("is {json}; expected integer"),
     )?;
+
     let holds = |limit: &Option<Decimal>, test: fn(std::cmp::Ordering) -> bool, words: &str| {
         limit.as_ref().map_or(Ok(()), |it| {
             require(test(number.compare(it)), || {
@@ -447,6 +459,7 @@ fn check_number(schema: &Number, json: &Json) -> Outcome {
         std::cmp::Ordering::is_lt,
         "less than",
     )?;
+
     let Some(divisor) = &schema.multiple_of else {
         return Ok(());
     };

@@ -48,6 +48,7 @@ static TYPES: LazyLock<File> = LazyLock::new(|| {
         SERVICE,
         METHOD,
     ];
+
     let field =
         |(Target(name, _), number)| format!("google.protobuf.{name}Options f{number} = {number};");
     let fields: String = targets.into_iter().zip(2_u32..).map(field).collect();
@@ -83,6 +84,7 @@ impl Target {
             let values = read_values(&encoded, field)?.into_iter();
             options.extend(values.map(|value| ProtoOption::new(field.name(), false, value)));
         }
+
         if let (Some(name), Some(meta)) = (self.1, encoded.messages(META_NUMBER)?.pop()) {
             let meta = read_message(&meta, message_named("confluent.Meta"))?;
             options.extend(
@@ -114,6 +116,7 @@ impl Target {
                 );
             }
         }
+
         if !meta.0.is_empty() {
             encoder.message(META_NUMBER, &meta);
         }
@@ -205,6 +208,7 @@ fn write_values(field: &Field, values: &Constant, encoder: &mut Encoder) {
             Type::Scalar(_) => integer(text).and_then(|number| i32::try_from(number).ok()),
             Type::Enum(index) => TYPES.enums[index].by_name.get(text).copied(),
         };
+
         if let Some(number) = number {
             encoder.integer(field.number, number);
         }

@@ -36,6 +36,7 @@ fn file(bytes: &[u8]) -> Result<Source> {
     if !package.is_empty() && !package.split('.').all(is_identifier) {
         return Err(invalid(&package));
     }
+
     let reader = Reader {
         is_proto3: syntax == Some(Syntax::Proto3),
     };
@@ -51,6 +52,7 @@ fn file(bytes: &[u8]) -> Result<Source> {
             .collect::<Result<_>>()?,
         ..Source::default()
     };
+
     let public: HashSet<i32> = encoded.integers(10).into_iter().collect();
     for (import, index) in encoded.texts(3).zip(0..) {
         if public.contains(&index) {
@@ -60,6 +62,7 @@ fn file(bytes: &[u8]) -> Result<Source> {
         }
         .push(import);
     }
+
     // A registry stores the text, so that must be a schema too.
     parser::parse(&printer::print(&source, None)).map_err(|cause| Error::data(cause.message))?;
     Ok(source)
@@ -82,16 +85,19 @@ impl Reader {
                 "it is nested more than {MAX_DEPTH} levels deep"
             )));
         }
+
         let mut definitions = Definitions::default();
         for encoded in owner.messages(numbers[0])? {
             let nested = self.definitions(&encoded, [3, 4, 6], depth + 1)?;
             definitions.messages.push(self.message(&encoded, nested)?);
         }
+
         definitions.enums = owner
             .messages(numbers[1])?
             .iter()
             .map(enumeration)
             .collect::<Result<_>>()?;
+
         let extends = &mut definitions.extends;
         let mut indexes = HashMap::new();
         for encoded in owner.messages(numbers[2])? {
@@ -117,6 +123,7 @@ impl Reader {
             definitions,
             ..Message::default()
         };
+
         for oneof in encoded.messages(8)? {
             let options = options::ONEOF.read(&oneof, 2)?;
             message.oneofs.push(Oneof {
@@ -125,6 +132,7 @@ impl Reader {
                 ..Oneof::default()
             });
         }
+
         for encoded in encoded.messages(2)? {
             let field = self.field(&encoded)?;
             match encoded
@@ -145,6 +153,7 @@ impl Reader {
                 None => message.fields.push(Arc::new(field)),
             }
         }
+
         // Each `optional` field of proto3 has a `oneof` of its own.
         message.oneofs.retain(|oneof| !oneof.fields.is_empty());
         for encoded in encoded.messages(5)? {
@@ -174,6 +183,7 @@ impl Reader {
             _ if self.is_proto3 => (encoded.integer(17) == Some(1)).then_some(Label::Optional),
             label => label.or(Some(Label::Optional)),
         };
+
         let default = encoded
             .text(7)
             .filter(|_| !self.is_proto3)
@@ -242,6 +252,7 @@ fn service(encoded: &Decoded<'_>) -> Result<Service> {
             options,
         })
     };
+
     let methods = encoded
         .messages(2)?
         .iter()

@@ -105,6 +105,7 @@ impl Writer<'_> {
             options::ONEOF.write(&oneof.options, &mut encoded, 2);
             oneofs.push(encoded);
         }
+
         for field in &message.fields {
             let mut owner = Owner::Message;
             if self.is_proto3_optional(field) {
@@ -113,15 +114,18 @@ impl Writer<'_> {
             }
             encoder.message(2, &self.field(&scope, field, owner));
         }
+
         for nested in &message.definitions.messages {
             encoder.message(3, &self.message(&scope, nested));
         }
+
         // Entry types come last, so that the other messages keep the indexes that they have in the text.
         let linked = if let Some(Type::Message(it)) = file.types.get(&scope) {
             &file.messages[*it].fields[..]
         } else {
             &[]
         };
+
         for field in linked
             .iter()
             .filter(|field| field.syntax.key_type.is_some())
@@ -134,6 +138,7 @@ impl Writer<'_> {
             options::MESSAGE.write(&[option], &mut encoded, 7);
             encoder.message(3, &encoded);
         }
+
         message
             .definitions
             .enums
@@ -145,6 +150,7 @@ impl Writer<'_> {
                 encoder.message(5, &range);
             }
         }
+
         self.extends(&scope, &message.definitions, &mut encoder, 6);
         options::MESSAGE.write(&message.options, &mut encoder, 7);
         oneofs.iter().for_each(|oneof| encoder.message(8, oneof));
@@ -178,6 +184,7 @@ impl Writer<'_> {
         if let Owner::Extend(message) = owner {
             encoder.text(2, &self.resolve(scope, message).1);
         }
+
         encoder.integer(3, field.number);
         let unlabelled = if field.key_type.is_some() {
             Label::Repeated
@@ -185,6 +192,7 @@ impl Writer<'_> {
             Label::Optional
         };
         encoder.integer(4, field.label.unwrap_or(unlabelled) as i32);
+
         let scalar = Scalar::named(&field.type_name);
         if field.key_type.is_some() {
             encoder.integer(5, TYPE_MESSAGE);
@@ -199,6 +207,7 @@ impl Writer<'_> {
             encoder.integer(5, number);
             encoder.text(6, &name);
         }
+
         if let Some(default) = field
             .default
             .as_ref()
@@ -206,6 +215,7 @@ impl Writer<'_> {
         {
             encoder.text(7, &default_text(default, scalar));
         }
+
         options::FIELD.write(&field.options, &mut encoder, 8);
         if let Owner::Oneof(index) = owner {
             encoder.integer(9, i32::try_from(index).unwrap_or(i32::MAX));
@@ -234,6 +244,7 @@ impl Writer<'_> {
             }
             encoder.message(2, &encoded);
         }
+
         options::SERVICE.write(&service.options, &mut encoder, 3);
         encoder
     }

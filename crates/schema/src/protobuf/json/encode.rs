@@ -67,6 +67,7 @@ impl<'a> Encoder<'a> {
                 "the value is nested more than {MAX_DEPTH} levels deep"
             )));
         }
+
         let message = &self.file.messages[index];
         let mut bytes = Vec::new();
         match (well_known(message), self.peek()?) {
@@ -88,6 +89,7 @@ impl<'a> Encoder<'a> {
             (None, _) | (_, Token::Object) => bytes = self.members(message, None)?,
             (Some(kind), _) => special_string(kind, &self.reader.token()?, &mut bytes)?,
         }
+
         self.depth -= 1;
         Ok(bytes)
     }
@@ -102,11 +104,13 @@ impl<'a> Encoder<'a> {
                 self.reader.skip()?;
                 continue;
             }
+
             let field = &message.fields[*message
                 .by_name
                 .get(&*name)
                 .ok_or_else(|| unknown_field(message, &name))?];
             self.path.push(field.name());
+
             let mut bytes = Vec::new();
             if self.peek()? == Token::Null && (field.is_repeated || !self.takes_null(field.type_)) {
                 self.reader.token()?;
@@ -121,11 +125,13 @@ impl<'a> Encoder<'a> {
                 }
                 self.field(field, &mut bytes)?;
             }
+
             if fields.insert(field.number, bytes).is_some() {
                 return Err(Error::data("it is set twice"));
             }
             self.path.pop();
         }
+
         let is_missing =
             |it: &&Field| it.is_required() && fields.get(&it.number).is_none_or(Vec::is_empty);
         match message.fields.iter().find(is_missing) {
@@ -252,6 +258,7 @@ impl<'a> Encoder<'a> {
         let mut value = None;
         let mut count = 0;
         self.open(&Token::Object)?;
+
         while let Some(name) = self.reader.key(&mut first)? {
             match (&*name, self.peek()?) {
                 ("@type", Token::String(text)) => url = Some(text),
@@ -261,6 +268,7 @@ impl<'a> Encoder<'a> {
             self.reader.skip()?;
             count += 1;
         }
+
         if count == 0 {
             return Ok(());
         }
@@ -290,6 +298,7 @@ impl<'a> Encoder<'a> {
             }
         };
         self.reader = end;
+
         for (number, part) in [(1, url.as_bytes()), (2, &packed)]
             .into_iter()
             .filter(|(_, part)| !part.is_empty())
@@ -325,6 +334,7 @@ fn special_string(kind: WellKnown, token: &Token<'_>, bytes: &mut Vec<u8>) -> Re
             return Ok(());
         }
     };
+
     let (seconds, nanos) = parts.ok_or_else(|| unexpected(expected, token))?;
     for (number, part) in [(1, seconds), (2, nanos)]
         .into_iter()

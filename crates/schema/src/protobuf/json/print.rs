@@ -80,6 +80,7 @@ impl Printer<'_> {
                 "the record is nested more than {MAX_DEPTH} levels deep"
             )));
         }
+
         let message = &self.file.messages[index];
         let values = values(message, bytes)?;
         let is_complete = || {
@@ -87,6 +88,7 @@ impl Printer<'_> {
                 .iter()
                 .all(|(number, _)| message.field(*number).is_some())
         };
+
         match well_known(message).filter(|_| is_complete()) {
             Some(kind) if self.well_known(kind, message, &values)? => {}
             _ => {
@@ -95,6 +97,7 @@ impl Printer<'_> {
                 self.out.push('}');
             }
         }
+
         self.depth -= 1;
         Ok(())
     }
@@ -113,6 +116,7 @@ impl Printer<'_> {
                     .map_err(|error| error.in_field(field.name()))?;
             }
         }
+
         let groups = values.chunk_by(|left, right| left.0 == right.0);
         for unknown in groups.filter(|group| message.field(group[0].0).is_none()) {
             self.key(&unknown[0].0.to_string())?;
@@ -139,6 +143,7 @@ impl Printer<'_> {
         if !field.is_repeated {
             return self.single(field.type_, own);
         }
+
         self.out.push('[');
         for (_, value) in own {
             match (*value, field.type_.wire()) {
@@ -155,6 +160,7 @@ impl Printer<'_> {
                 }
             }
         }
+
         self.out.push(']');
         Ok(())
     }
@@ -197,6 +203,7 @@ impl Printer<'_> {
                 _ => entries.push((key, fields)),
             }
         }
+
         self.out.push('{');
         for (key, fields) in entries {
             self.separate()?;
@@ -204,6 +211,7 @@ impl Printer<'_> {
             self.out.extend([quote, &key, quote, ":"]);
             self.single(value.type_, values_of(&fields, 2))?;
         }
+
         self.out.push('}');
         Ok(())
     }
@@ -314,6 +322,7 @@ impl Printer<'_> {
                 None => self.key("value").map(|()| self.writer().base64(packed))?,
             }
         }
+
         self.out.push('}');
         Ok(())
     }

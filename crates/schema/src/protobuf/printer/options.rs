@@ -59,6 +59,7 @@ impl Printer<'_> {
             .iter()
             .for_each(|field| self.put(&format!(".{field}")));
         self.put(" = ");
+
         match &option.value {
             Constant::List(items) if items.len() == 1 => {
                 self.put("[");
@@ -135,6 +136,7 @@ impl Printer<'_> {
                     .push(option.clone());
                 continue;
             };
+
             let known = by_name.entry(&extension.full_name).or_default();
             match known.last_mut() {
                 Some(first) if field.label != Some(Label::Repeated) => {
@@ -175,6 +177,7 @@ fn merge(
         *known = Constant::List(items);
         return;
     };
+
     let type_ = file.names.find_type(&scope.full_name, &field.type_name);
     match (known, value) {
         (Constant::Message(known), Constant::Message(fields)) => {
@@ -187,6 +190,7 @@ fn merge(
                     known.push((name, value));
                     continue;
                 };
+
                 let inner = type_.and_then(|type_| {
                     let Definition::Message(message) = &type_.definition else {
                         return None;

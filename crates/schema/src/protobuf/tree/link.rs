@@ -21,6 +21,7 @@ pub(super) fn link(source: &Arc<Source>, references: &[(Arc<str>, Arc<Source>)])
             .declare_file(Some(name), source, &mut declared)
             .map_err(|cause| cause.in_reference(name))?;
     }
+
     names.declare_file(None, source, &mut declared)?;
     let mut file = File {
         source: Arc::clone(source),
@@ -35,6 +36,7 @@ pub(super) fn link(source: &Arc<Source>, references: &[(Arc<str>, Arc<Source>)])
         roots: Vec::new(),
         name: None,
     };
+
     let mut public_imports = references.iter().chain(built_in_files());
     let records = match &source.public_imports[..] {
         // Such a file stands for the one that it imports.
@@ -43,6 +45,7 @@ pub(super) fn link(source: &Arc<Source>, references: &[(Arc<str>, Arc<Source>)])
             .map_or(source, |(_, imported)| imported),
         _ => source,
     };
+
     let Definitions {
         messages, enums, ..
     } = &records.definitions;
@@ -52,10 +55,12 @@ pub(super) fn link(source: &Arc<Source>, references: &[(Arc<str>, Arc<Source>)])
         .or(enums.first().map(|it| &it.name));
     file.name = first.map(|name| qualified(&records.package, name));
     file.roots = file.add_messages(&records.package, &records.definitions)?;
+
     // Of two declarations with one name, the later one counts.
     for declaration in declared.iter().rev() {
         file.add(declaration);
     }
+
     // Linking a message appends those that it uses.
     let mut next = 0;
     while let Some(message) = file.messages.get(next) {
@@ -67,6 +72,7 @@ pub(super) fn link(source: &Arc<Source>, references: &[(Arc<str>, Arc<Source>)])
             })?;
         next += 1;
     }
+
     file.check_extends(&source.package, &source.definitions)?;
     for method in source.services.iter().flat_map(|service| &service.methods) {
         for type_ in [&method.request, &method.response] {
@@ -187,6 +193,7 @@ impl File {
                 Arc::clone(&message.syntax),
             )
         };
+
         let oneofs = syntax.oneofs.iter().enumerate();
         let members =
             oneofs.flat_map(|(index, oneof)| oneof.fields.iter().map(move |it| (it, Some(index))));
@@ -199,6 +206,7 @@ impl File {
         if self.messages[index].is_map_entry {
             check_map_entry(&syntax, &fields)?;
         }
+
         let json_names = fields.iter().map(|field| field.json_name.clone()).zip(0..);
         let by_name = json_names
             .chain(fields.iter().map(|field| field.name().to_owned()).zip(0..))
@@ -230,6 +238,7 @@ impl File {
             Some(key_type) => self.add_map_entry(message, syntax, key_type)?,
             None => self.resolve(&message.full_name, &syntax.type_name, syntax.position)?,
         };
+
         let is_repeated = syntax.label == Some(Label::Repeated) || syntax.key_type.is_some();
         let packs = flag(&syntax.options, "packed").unwrap_or(message.source.is_proto3());
         let is_explicit =
@@ -274,6 +283,7 @@ impl File {
                 ..syntax::Field::default()
             })
         };
+
         let entry = Arc::new(syntax::Message {
             name: format!("{}Entry", camel_case(&map.name, true)),
             position: map.position,
@@ -283,6 +293,7 @@ impl File {
             ],
             ..syntax::Message::default()
         });
+
         let declaration = Arc::new(Declaration {
             full_name: qualified(&message.full_name, &entry.name),
             file: message.file.clone(),
@@ -302,6 +313,7 @@ impl File {
             let mut types = types
                 .filter(|(name, _)| Scalar::named(name).is_none())
                 .chain([(&extend.message, extend.position)]);
+
             if let Some((name, position)) =
                 types.find(|(name, _)| self.names.find_type(scope, name).is_none())
             {
@@ -310,6 +322,7 @@ impl File {
                     format!("the type `{name:.200}` is not defined"),
                 ));
             }
+
             for field in &extend.fields {
                 field_number(field)?;
                 if field.key_type.is_some() {
@@ -317,6 +330,7 @@ impl File {
                 }
             }
         }
+
         let mut messages = definitions.messages.iter();
         messages.try_for_each(|it| self.check_extends(&qualified(scope, &it.name), &it.definitions))
     }

@@ -61,6 +61,7 @@ pub(in crate::protobuf) fn built_in_files() -> &'static [(Arc<str>, Arc<Source>)
                 parser::parse(&format!("syntax = \"{syntax}\"; package {package}; {body}")).ok()?;
             Some((Arc::from(name), Arc::new(source)))
         };
+
         let sections = include_str!("../built_in.txt").split("\n// file ").skip(1);
         sections
             .map(|section| file(section).expect("the built-in files are valid"))
@@ -93,6 +94,7 @@ impl Names {
                 format!("the package has more than {MAX_DEPTH} parts"),
             ));
         }
+
         let parts = source.package.split('.').filter(|part| !part.is_empty());
         let package = parts.fold(self, |names, part| {
             names.children.entry(part.to_owned()).or_default()
@@ -173,6 +175,7 @@ impl Declarer<'_> {
                 &message.definitions,
             )?;
         }
+
         for it in &all.enums {
             self.declare(
                 names,
@@ -181,6 +184,7 @@ impl Declarer<'_> {
                 Definition::Enum(Arc::clone(it)),
             )?;
         }
+
         for it in all.extends.iter().flat_map(|extend| &extend.fields) {
             self.declare(
                 names,
@@ -206,6 +210,7 @@ impl Declarer<'_> {
                 format!("`{full_name:.60}...` is longer than {MAX_NAME_BYTES} bytes"),
             ));
         }
+
         let inner = names.children.entry(name.to_owned()).or_default();
         if inner
             .declaration
@@ -214,6 +219,7 @@ impl Declarer<'_> {
         {
             return Err(error(position, format!("`{full_name}` is defined twice")));
         }
+
         let file = self.file.cloned();
         let source = Arc::clone(self.source);
         let declaration = Arc::new(Declaration {

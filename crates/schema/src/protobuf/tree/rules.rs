@@ -23,6 +23,7 @@ pub(super) fn check(definitions: &Definitions) -> Result<(), ParseError> {
             ));
         }
     }
+
     definitions
         .messages
         .iter()
@@ -38,6 +39,7 @@ fn check_fields(message: &Message) -> Result<(), ParseError> {
         .map(|field| &**field)
         .collect();
     fields.cold_sort_by_key(|field| (field.number, field.position));
+
     let refuse = |field: &Field, problem: &str| {
         Err(error(
             field.position,
@@ -47,6 +49,7 @@ fn check_fields(message: &Message) -> Result<(), ParseError> {
             ),
         ))
     };
+
     if let Some(pair) = fields
         .windows(2)
         .find(|pair| pair[0].number == pair[1].number)
@@ -59,6 +62,7 @@ fn check_fields(message: &Message) -> Result<(), ParseError> {
             ),
         );
     }
+
     let mut by_name = HashMap::new();
     if let Some(field) = fields
         .iter()
@@ -66,6 +70,7 @@ fn check_fields(message: &Message) -> Result<(), ParseError> {
     {
         return refuse(field, "is defined twice");
     }
+
     let mut oneofs = HashSet::new();
     if let Some(oneof) = message
         .oneofs
@@ -77,6 +82,7 @@ fn check_fields(message: &Message) -> Result<(), ParseError> {
             format!("the `oneof` `{:.200}` is defined twice", oneof.name),
         ));
     }
+
     for reserved in message.reserved.iter().flatten() {
         let (field, problem) = match reserved {
             Reserved::Name(name) => (by_name.get(name.as_str()), "has a reserved name"),

@@ -84,6 +84,7 @@ service Orders {
 }
 "#
     .replace("__", "  ");
+
     for text in [
         ORDER,
         &expected,
@@ -105,6 +106,7 @@ fn a_descriptor_is_the_text_that_java_sends() {
     ] {
         assert!(text.contains(part), "{text}");
     }
+
     assert_eq!(parse(&text).canonical_text(), text);
     assert_eq!(parse(&descriptor.serialized()).canonical_text(), text);
     let normalized = parse(ORDER).normalized_text();
@@ -112,6 +114,7 @@ fn a_descriptor_is_the_text_that_java_sends() {
         normalized.contains("  map<string, .shop.Order.Line> lines = 1;\n  optional string"),
         "{normalized}"
     );
+
     for file in [
         &descriptor,
         &parse(&normalized),
@@ -136,6 +139,7 @@ fn indexes_count_the_messages_that_the_schema_spells_out() {
             .unwrap();
         assert_eq!(bytes, indexes);
     }
+
     let stand_in = proto3("import public \"order.proto\";");
     let file = File::parse(&stand_in, &[reference("order.proto", ORDER_DESCRIPTOR)]).unwrap();
     let mut json = String::new();
@@ -158,6 +162,7 @@ fn ways_to_write_an_option_have_one_normalised_form() {
     );
     let parts = r#"(.confluent.field_meta).tags = "a", (confluent.field_meta).doc = "x\x09" "y", deprecated = true,
         (confluent.field_meta).tags = "b""#;
+
     for other in [
         normalized(parts),
         parse(&whole.serialized()),
@@ -193,6 +198,7 @@ fn built_in_types_need_no_reference() {
             "{name}"
         );
     }
+
     let text = proto3(
         "import \"options.proto\"; message M { google.type.Money price = 1 [(rules).min = 1]; }",
     );
@@ -261,6 +267,7 @@ fn errors_have_a_position_and_a_reason() {
             .to_string();
         assert!(error.contains(expected), "{body}: {error}");
     }
+
     let error = File::parse(ORDER, &[reference("b.proto", "message {")])
         .unwrap_err()
         .to_string();
@@ -278,6 +285,7 @@ fn huge_deep_and_empty_schemas_are_refused() {
         outer
     };
     let descriptor = wrap((0..10_000).fold(Vec::new(), |inner, _| wrap(inner, 3)), 4);
+
     for (text, expected) in [
         ("message M {".repeat(10_000), "levels"),
         (format!("option a = {}", "{ b: [".repeat(10_000)), "levels"),
@@ -372,6 +380,7 @@ fn a_change_at_the_end_of_a_long_cycle_in_a_reference_is_found() {
         )
         .unwrap()
     };
+
     let old = with_last("int32");
     assert!(with_last("int64").incompatibilities(&old).is_empty());
     let found = with_last("string").incompatibilities(&old);
@@ -388,6 +397,7 @@ fn confluents_cases_have_the_same_differences() {
     );
     let cases: Vec<serde_json::Value> = serde_json::from_str(&text.unwrap()).unwrap();
     assert!(cases.len() >= 54);
+
     for case in &cases {
         let list = |key: &str| case[key].as_array().into_iter().flatten();
         let [old, new] = ["original", "update"].map(|side| {
@@ -404,6 +414,7 @@ fn confluents_cases_have_the_same_differences() {
             );
             file.unwrap_or_else(|error| panic!("{}: {error}", case["description"]))
         });
+
         let changes = differences::changes(&new, &old);
         let mut found: Vec<String> = changes
             .iter()

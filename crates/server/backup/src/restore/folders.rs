@@ -111,6 +111,7 @@ pub(super) fn finish(
     storage.checkpoint_high_watermarks()?;
     storage.checkpoint_log_start_offsets()?;
     storage.shutdown(BrokerEpoch::NONE)?;
+
     let fs = &*host.files;
     let dir = config.metadata_log_dir();
     if config.node.process_roles.controller {
@@ -120,6 +121,7 @@ pub(super) fn finish(
             .and_then(|()| quorum::bootstrap::write_records_on(fs, &dir, records));
         written.map_err(|error| Error::Folder(dir, error))?;
     }
+
     marker::folders(config).into_iter().try_for_each(|folder| {
         marker::write(fs, &folder, plan).map_err(|error| Error::Folder(folder, error))
     })

@@ -42,6 +42,7 @@ impl LogWriter<'_> {
                     .warnings
                     .extend(tiered.resume(source, &log, self.skips_damage).await?);
             }
+
             if log.log_end_offset() < copy.from {
                 log.truncate_fully_and_start_at(copy.from)?;
             }
@@ -67,6 +68,7 @@ impl LogWriter<'_> {
                     }
                 }
             }
+
             log.skip_to(copy.end, now_ms)?;
             log.set_high_watermark(copy.end);
             log.increment_log_start_offset(copy.start)?;

@@ -19,6 +19,7 @@ impl Scene {
                 ..Goal::drain([NodeId(2)])
             },
         );
+
         let now = Instant::now();
         Self {
             cluster,
@@ -108,6 +109,7 @@ fn a_disk_that_fills_cancels_its_moves_until_there_is_room() {
     scene.set_free(49);
     assert_eq!(scene.step().cancel, [id(0), id(1)]);
     scene.set_free(149);
+
     for _ in 0..5 {
         assert_eq!(
             scene.step(),
@@ -117,6 +119,7 @@ fn a_disk_that_fills_cancels_its_moves_until_there_is_room() {
             }
         );
     }
+
     scene.set_free(350);
     assert_eq!(scene.step().start.len(), 3);
 }
@@ -135,6 +138,7 @@ fn moves_wait_for_a_broker_that_is_away() {
             }
         );
     }
+
     assert_eq!(
         scene.execution.stalled_for(scene.now),
         Duration::from_secs(10)

@@ -90,6 +90,7 @@ impl<'a> Layout<'a> {
             partitions: Vec::new(),
             topic_replicas: BTreeMap::new(),
         };
+
         for (index, (id, state)) in cluster.partitions.iter().enumerate() {
             let previous = layout.partitions.last();
             let topic = previous
@@ -259,6 +260,7 @@ fn brokers(cluster: &Cluster, goal: &Goal) -> Vec<PlannedBroker> {
             .values()
             .flat_map(|partition| &partition.replicas),
     );
+
     let racks: BTreeMap<_, usize> = cluster
         .brokers
         .values()

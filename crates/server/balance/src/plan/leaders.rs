@@ -23,12 +23,14 @@ pub(super) fn choose(layout: &mut Layout<'_>, goal: &Goal) {
         totals: vec![0; layout.brokers.len()],
         by_topic: BTreeMap::new(),
     };
+
     for planned in &layout.partitions {
         planned
             .first()
             .into_iter()
             .for_each(|first| counts.add(planned.topic, first, 1));
     }
+
     let mut settled: Vec<usize> = (0..layout.partitions.len())
         .filter(|partition| layout.partitions[*partition].is_settled())
         .collect();
@@ -36,6 +38,7 @@ pub(super) fn choose(layout: &mut Layout<'_>, goal: &Goal) {
     for partition in &settled {
         leave_maintenance(layout, *partition, &mut counts);
     }
+
     let mut topics = BTreeMap::new();
     for partition in settled {
         let topic = layout.partitions[partition].topic;
@@ -46,6 +49,7 @@ pub(super) fn choose(layout: &mut Layout<'_>, goal: &Goal) {
                 .offer(layout, partition);
         }
     }
+
     let mut topics: Vec<Handovers> = topics.into_values().collect();
     topics
         .iter_mut()
@@ -83,6 +87,7 @@ fn restore(layout: &mut Layout<'_>, broker: NodeId, orders: &ReplicaOrders) -> B
         ..
     } = layout;
     let mut unrecorded = BTreeSet::new();
+
     for planned in partitions
         .iter_mut()
         .filter(|planned| planned.state.replicas.contains(&broker))
@@ -113,6 +118,7 @@ fn leave_maintenance(layout: &mut Layout<'_>, partition: usize, counts: &mut Cou
     let Some(before) = planned.first() else {
         return;
     };
+
     let state = planned.state;
     let can_take_over = |broker: &usize| {
         let id = brokers[*broker].id;
@@ -130,6 +136,7 @@ fn leave_maintenance(layout: &mut Layout<'_>, partition: usize, counts: &mut Cou
     if let Some(successor) = successor.filter(|_| needs_other) {
         planned.put_first(successor);
     }
+
     counts.add(planned.topic, before, -1);
     counts.add(planned.topic, planned.first().unwrap_or(before), 1);
 }
@@ -159,6 +166,7 @@ fn even_totals(layout: &mut Layout<'_>, topics: &mut [Handovers], counts: &mut C
         {
             return;
         }
+
         let has_passed =
             exchanges(layout, topics, counts, (from, first_topic)).is_some_and(|chain| {
                 first_topic = chain[0].topic;
@@ -166,6 +174,7 @@ fn even_totals(layout: &mut Layout<'_>, topics: &mut [Handovers], counts: &mut C
                     .iter()
                     .all(|step| topics[step.topic].pass(layout, counts, step.from, step.to))
             });
+
         if !has_passed {
             open.retain(|broker| *broker != from);
         }

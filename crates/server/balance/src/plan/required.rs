@@ -18,6 +18,7 @@ pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {
                 .brokers()
                 .any(|broker| layout.brokers[broker].is_drained)
     };
+
     let mut partitions: Vec<usize> = (0..layout.partitions.len()).filter(needs_change).collect();
     // The large ones first, so that the small ones can even out the sizes.
     partitions.cold_sort_by_key(|partition| Reverse(layout.partitions[*partition].size));
@@ -39,11 +40,13 @@ pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {
             }
             Ok(())
         });
+
         if let Err(obstacle) = changed {
             obstacles.push(obstacle);
             restore(layout, partition, &before);
         }
     }
+
     for partition in partitions {
         reconsider(layout, partition, &available);
     }
@@ -77,6 +80,7 @@ fn change(
     if planned.state.leader.is_none() {
         return Err(Obstacle::Offline(id.clone()));
     }
+
     let drained: Vec<usize> = planned
         .brokers()
         .filter(|broker| layout.brokers[*broker].is_drained)
@@ -87,6 +91,7 @@ fn change(
             .iter()
             .filter(|broker| !planned.is_on(**broker))
             .count();
+
     if possible < factor {
         return Err(Obstacle::TooFewBrokers {
             partition: id.clone(),
@@ -94,6 +99,7 @@ fn change(
             possible,
         });
     }
+
     for broker in drained {
         layout.remove(partition, broker);
     }
@@ -108,6 +114,7 @@ fn change(
         );
         count += 1;
     }
+
     for _ in factor..count {
         layout.remove(partition, least_useful(layout, partition));
     }

@@ -63,6 +63,7 @@ fn move_to_other_rack(
     if crowd < 2 || !planned.is_settled() {
         return None;
     }
+
     let to = best_target(layout, partition, available)?;
     (layout.in_rack_of(partition, to) + 2 <= crowd).then_some((from, to))
 }
@@ -83,6 +84,7 @@ fn share_topics(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     topics.dedup();
     topics.retain(|topic| layout.topic_of(*topic).len() > 1);
     topics.cold_sort_by_key(|topic| layout.topic_of(*topic).len());
+
     let mut moves = 0;
     for topic in topics {
         while let Some((partition, from, to)) =
@@ -110,6 +112,7 @@ fn move_in_topic(
             *broker,
         )
     };
+
     let ranked = available.iter().map(counts).collect_set();
     let partitions = layout.topic_of(topic);
     let start = topic + scramble(round) % partitions.len();
@@ -158,6 +161,7 @@ fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let mut is_blocked = vec![false; brokers * brokers];
     let mut is_served = vec![false; brokers];
     let mut moves = 0;
+
     while let Some(&(fewest, to)) = by_count.iter().find(|(_, broker)| !is_served[*broker]) {
         let mut sources = by_count
             .iter()
@@ -167,10 +171,12 @@ fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
             is_served[to] = true;
             continue;
         };
+
         let Some(partition) = choose(layout, from, to, moves) else {
             is_blocked[from * brokers + to] = true;
             continue;
         };
+
         layout.replace(partition, from, to);
         by_count.remove(&(most, from));
         by_count.remove(&(fewest, to));
@@ -186,6 +192,7 @@ fn choose(layout: &Layout<'_>, from: usize, to: usize, round: usize) -> Option<u
     let target = &layout.brokers[to];
     let ideal =
         (source.bytes - target.bytes).max(0) / (source.held.len() - target.held.len()) as i128;
+
     // A replica is compared with others that are far away in the list, and so mostly of other topics.
     let count = source.held.len();
     let start = scramble(round);
@@ -231,6 +238,7 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
     if gap(layout) <= (average / SIZE_TOLERANCE_DIVISOR).max(MIN_SIZE_TOLERANCE) {
         return false;
     }
+
     let large = movable_by_size(layout, from, to);
     let mut small = movable_by_size(layout, to, from);
     small.reverse();
@@ -242,6 +250,7 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
         {
             break;
         }
+
         let keeps_counts_even = layout.brokers[from].held.len() > layout.brokers[to].held.len();
         let back = match (keeps_counts_even, small.last()) {
             (true, _) => None,
@@ -250,8 +259,10 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
         };
         let size = layout.partitions[partition].size;
         let shift = size - back.map_or(0, |back| layout.partitions[back].size);
+
         // Copying is worth it only if the sizes change by a good part of what is copied, and come clearly closer.
         let is_worth_it = shift > 0 && shift * 3 >= size && shift * 4 <= gap(layout) * 3;
+
         // Beside a partition that is too large to move, tiny ones would only make their topics uneven.
         let is_negligible =
             shift * layout.brokers[from].held.len() as i128 * NEGLIGIBLE_DIVISOR < gap(layout);
@@ -262,6 +273,7 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
         {
             continue;
         }
+
         layout.replace(partition, from, to);
         if let Some(back) = back {
             layout.replace(back, to, from);

@@ -111,6 +111,7 @@ fn many_partitions_of_uneven_sizes_are_balanced() {
                 number as u64 % 1000 * 100_000
             }
         };
+
         let cluster = with_racks(grown(old, brokers, partitions, size), racks);
         let plan = plan(&cluster, &Goal::balance());
         let after = carried_out(&cluster, &plan);
@@ -118,6 +119,7 @@ fn many_partitions_of_uneven_sizes_are_balanced() {
         assert!(spread_of(&after, |load| load.replicas as u64) <= 1);
         assert!(spread_of(&after, |load| load.leaders as u64) <= 1);
         assert!(spread_of(&after, |load| load.bytes) <= average / 5);
+
         let needed = (3 * partitions * (brokers - old) / brokers) as usize;
         assert!(
             copies(&plan) <= needed * 7 / 4,
@@ -258,6 +260,7 @@ fn a_broker_in_maintenance_comes_last_behind_a_replica_that_is_in_sync() {
         partition(&mut cluster, 2).isr,
         partition(&mut cluster, 2).leader,
     ) = (nodes(&[1, 3]), Some(NodeId(1)));
+
     let targets: Vec<_> = plan(&cluster, &Goal::default())
         .moves
         .into_iter()
@@ -299,6 +302,7 @@ fn each_topic_has_even_leaders_beside_the_internal_topics() {
             ("a", count, factor, size),
             ("b", 6, 3, 1000),
         ];
+
         for (topic, count, factor, size) in topics {
             for index in 0..count {
                 let replicas = (0..factor)
@@ -313,6 +317,7 @@ fn each_topic_has_even_leaders_beside_the_internal_topics() {
                 );
             }
         }
+
         for goal in [
             Goal::balance(),
             Goal::drain(nodes(&[1])),

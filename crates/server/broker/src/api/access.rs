@@ -58,6 +58,7 @@ impl<'a> Access<'a> {
         let Some((_, image)) = &self.judge else {
             return Ok(());
         };
+
         // A forwarded request has another principal than its connection.
         let is_own = self.context.forwarded_for.is_none();
         let mut grants = is_own.then(|| self.context.connection.grants.lock());
@@ -67,12 +68,14 @@ impl<'a> Access<'a> {
         {
             return Ok(());
         }
+
         let verdict = self.verdict(permission, name);
         if !verdict.is_allowed() {
             let is_protected = self.by_audit_topic(permission, name).is_some();
             let reason: &dyn Display = if is_protected { &PROTECTED } else { &verdict };
             return Err(self.deny(permission, name, reason));
         }
+
         if let Some(grants) = &mut grants {
             grants.insert(image, permission, name);
         }
@@ -222,6 +225,7 @@ impl<'a> Access<'a> {
         ) {
             return Verdict::NoAclFound { is_allowed };
         }
+
         authorizer.authorize_member(
             image.acl_index(),
             self.subject(),

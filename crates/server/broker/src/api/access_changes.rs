@@ -125,6 +125,7 @@ impl AccessChange for AlterClientQuotasRequest {
                 stored.and_then(|values| values.get(&op.key)) == (!op.remove).then_some(&op.value)
             })
         };
+
         // Kafka's controllers answer in another order, so the failed entries are only counted.
         let failures = response
             .entries

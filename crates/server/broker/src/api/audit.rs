@@ -266,6 +266,7 @@ mod tests {
                 "USER:b set SCRAM-SHA-512 Some(93)"
             ]
         );
+
         let token = CreateDelegationTokenResponse {
             principal_type: "User".into(),
             principal_name: "a".into(),

@@ -35,6 +35,7 @@ pub(crate) fn check_broker(
     if node.security.listeners().is_empty() {
         return Ok(());
     }
+
     let stored = node
         .image()
         .config(&ConfigResource::broker(node.node_id))

@@ -151,6 +151,7 @@ pub(crate) fn specs() -> &'static [&'static ApiSpec] {
             .map(spec)
             .collect::<Vec<_>>()
             .leak();
+
         let shared = routes::specs()
             .iter()
             .copied()

@@ -24,6 +24,7 @@ pub(crate) fn start(
     let Some([k0, k1, v0, v1]) = frame.first_chunk().copied() else {
         return Err(Error::NoHeader(length));
     };
+
     let raw_key = i16::from_be_bytes([k0, k1]);
     let version = i16::from_be_bytes([v0, v1]);
     let key = ApiKey::try_from(raw_key).map_err(|_| Error::UnknownKey(raw_key))?;
@@ -32,6 +33,7 @@ pub(crate) fn start(
         .iter()
         .find(|spec| spec.key == key)
         .ok_or(Error::UnknownKey(raw_key))?;
+
     if !spec.versions.contains(&version) {
         if key == ApiKey::ApiVersions {
             let refused = handlers::api_versions::refuse_version(connection, &frame);
@@ -46,6 +48,7 @@ pub(crate) fn start(
             served: spec.versions.clone(),
         });
     }
+
     let mut reader = Reader::new(frame);
     let header = RequestHeader::decode(&mut reader, key.request_header_version(version)).map_err(
         |source| Error::Malformed {
@@ -55,12 +58,14 @@ pub(crate) fn start(
         },
     )?;
     connection.counters.api(key).request(version);
+
     let context = RequestContext {
         connection: connection.clone(),
         header,
         forwarded_for: None,
     };
     throttling::charge_request(&context, key, length);
+
     let started = match connection.is_for_controllers {
         true => controller_handlers::route(context, key, reader)?,
         false => route(context, key, reader)?,
@@ -106,6 +111,7 @@ mod tests {
         let mut request = testkit::produce_request("t", 0, testkit::batch(&["x"]));
         let unknown = testkit::produce_request("unknown", 0, testkit::batch(&["x"]));
         request.topic_data.extend(unknown.topic_data);
+
         let frame = protocol::encode_request(1, None, &request, 12)
             .unwrap()
             .concat();
@@ -125,10 +131,12 @@ mod tests {
             share: Default::default(),
             throttle: Default::default(),
         });
+
         let Ok((_, Invocation::Produce(context, request))) = start(&connection, frame.clone())
         else {
             panic!("a produce request");
         };
+
         let buffer = ReadBuffer {
             size: frame.len(),
             used: frame.len(),
@@ -137,6 +145,7 @@ mod tests {
         let Some(Reply::Later(reply)) = replies.pop() else {
             panic!("the disk is held")
         };
+
         assert!(frame.is_unique());
         drop(disk);
         assert!(matches!(reply.await, Response::Segments(_)));

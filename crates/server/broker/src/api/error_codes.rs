@@ -197,6 +197,7 @@ mod tests {
             },
             &[15],
         );
+
         let coordinators = vec![Coordinator {
             error_code: 15,
             ..Default::default()

@@ -75,6 +75,7 @@ mod tests {
                 "{permission:?} {name}"
             );
         }
+
         drop(image);
         let next = Arc::default();
         assert!(!grants.contains(&next, READ, "a"));

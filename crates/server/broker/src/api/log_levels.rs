@@ -39,6 +39,7 @@ pub(crate) fn alter(
             node.node_id
         )));
     }
+
     let mut named = BTreeSet::new();
     let mut changes = Vec::with_capacity(resource.configs.len());
     for config in &resource.configs {
@@ -48,6 +49,7 @@ pub(crate) fn alter(
                 "logger `{logger}` is named more than once"
             )));
         }
+
         let level = match config.config_operation {
             config_operation::SET => Some(level(config.value.as_deref(), logger)?),
             config_operation::DELETE => None,
@@ -59,6 +61,7 @@ pub(crate) fn alter(
         };
         changes.push((logger.to_string(), level));
     }
+
     telemetry::alter_log_levels(&changes, validate_only).map_err(|error| {
         let code = match error {
             LoggerError::Unknown(_) => ErrorCode::INVALID_CONFIG,
@@ -69,6 +72,7 @@ pub(crate) fn alter(
             message: error.to_string(),
         }
     })?;
+
     if !validate_only {
         for (logger, level) in changes {
             tracing::warn!(

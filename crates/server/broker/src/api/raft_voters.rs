@@ -35,6 +35,7 @@ pub(crate) async fn add(
             );
             return Err((ErrorCode::INVALID_REQUEST, text));
         }
+
         let adding = tokio::time::timeout(at_most, voter(context).add_voter(key, endpoints)).await;
         let late = |_| {
             (
@@ -44,6 +45,7 @@ pub(crate) async fn add(
         };
         adding.map_err(late)?.map_err(refusal)
     };
+
     let (code, error_message) = outcome(added.await);
     AddRaftVoterResponse {
         error_code: code.0,

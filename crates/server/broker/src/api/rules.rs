@@ -94,6 +94,7 @@ pub(super) fn loading(context: &RequestContext) -> Option<super::request::Pendin
     if control.can_decide(principal) {
         return None;
     }
+
     if !HAS_WARNED.swap(true, Ordering::Relaxed) {
         tracing::warn!(
             ?principal,
@@ -101,6 +102,7 @@ pub(super) fn loading(context: &RequestContext) -> Option<super::request::Pendin
             "a request waits until the ACLs are loaded; if it is from a controller, add its principal to super.users"
         );
     }
+
     let node = context.services().node.clone();
     Some(Box::pin(async move {
         if let Some(control) = &node.access_control {

@@ -67,6 +67,7 @@ pub(crate) async fn progress(
             lag,
         })
     };
+
     let results = partitions
         .iter()
         .zip(summaries)
@@ -101,6 +102,7 @@ pub(crate) async fn delete(
             },
         )
         .await?;
+
     let partitions = topics.iter().flat_map(|topic| {
         topic
             .partitions
@@ -112,6 +114,7 @@ pub(crate) async fn delete(
         .iter()
         .map(|topic| (topic.topic_id, Ok(())))
         .collect_map();
+
     for (((topic_id, _), _), result) in operations
         .iter()
         .zip(services.persister.execute(group_id, &operations).await)
@@ -120,6 +123,7 @@ pub(crate) async fn delete(
             results.insert(*topic_id, Err(for_clients(error)));
         }
     }
+
     let deleted = results
         .iter()
         .filter(|(_, result)| result.is_ok())
@@ -162,6 +166,7 @@ async fn high_watermarks(
         let Some(topic) = image.topic(topic_id) else {
             continue;
         };
+
         if let Some(partition) = services.topics.partition(&topic.name, index) {
             ends.insert(id, Ok(partition.high_watermark()));
         } else if let Some(leader) = topic
@@ -178,6 +183,7 @@ async fn high_watermarks(
                 timestamp: LATEST,
                 ..Default::default()
             };
+
             match topics.last_mut().filter(|last| last.name == topic.name) {
                 Some(last) => last.partitions.push(partition),
                 None => {
@@ -189,6 +195,7 @@ async fn high_watermarks(
             }
         }
     }
+
     for topic in services
         .other_brokers
         .request_each(requests)

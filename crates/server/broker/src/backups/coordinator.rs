@@ -64,6 +64,7 @@ pub(super) async fn run(
         pinned: Duration::ZERO,
         last_expiry: None,
     };
+
     loop {
         let begun = Instant::now();
         let failure = coordinator.round().await.err();
@@ -96,6 +97,7 @@ impl Coordinator {
             self.status.lock().expiry_failure = None;
             return Ok(());
         }
+
         let brokers: Vec<_> = image.live_brokers().map(|broker| broker.id).collect();
         let request = Request {
             step: Step::Cancel,
@@ -109,12 +111,14 @@ impl Coordinator {
         if point.is_err() {
             let _ = self.ask(&brokers, request).await;
         }
+
         let point = point?;
         if number == 1 {
             tracing::warn!(
                 "the bucket had no restore point of this cluster, and has its first one now"
             );
         }
+
         tracing::debug!(number, bytes = point.bytes, "a restore point is written");
         self.status.lock().newest = Some(point.clone());
         self.expire(&point).await;
@@ -129,6 +133,7 @@ impl Coordinator {
             repository.claim(&self.node.cluster_id).await?;
             self.has_claimed = true;
         }
+
         repository.check_owner(&image).await?;
         let numbers = repository.numbers().await?;
         let newest = repository
@@ -137,11 +142,13 @@ impl Coordinator {
         newest
             .iter()
             .try_for_each(|point| repository.check_lineage(point, &image))?;
+
         let oldest = repository
             .first_intact(&mut numbers.iter().copied())
             .await?;
         self.node
             .set_backup_horizon_ms(oldest.map_or(i64::MIN, |point| point.time_ms));
+
         let damaged_objects = repository.damaged_objects().await?.len();
         let mut status = self.status.lock();
         (status.newest, status.points, status.damaged_objects) =
@@ -155,11 +162,13 @@ impl Coordinator {
             &self.ask(brokers, step(Step::Prepare)).await?,
             &self.node.image(),
         )?;
+
         let time_ms = self.node.now_ms();
         let held = self.ask(brokers, step(Step::Hold)).await?;
         let image = self.node.image();
         self.ask(brokers, step(Step::Release)).await?;
         check_leaders(&held, &image)?;
+
         let mut uploading = brokers.to_vec();
         let mut indexes = Vec::new();
         while !uploading.is_empty() {
@@ -173,6 +182,7 @@ impl Coordinator {
                 }
             }
         }
+
         self.repository
             .commit(
                 (request.point, time_ms),
@@ -201,6 +211,7 @@ impl Coordinator {
                 None
             }
         };
+
         let (others, mut own) = tokio::join!(self.other_brokers.request_each(others), own);
         let mut responses = Vec::new();
         for &id in brokers {
@@ -227,6 +238,7 @@ impl Coordinator {
         {
             return;
         }
+
         let failure = self
             .repository
             .expire(newest, self.config.retained_since_ms(newest.time_ms))
@@ -252,6 +264,7 @@ fn check_leaders(responses: &[(NodeId, String)], image: &MetadataImage) -> Resul
                 messages::fingerprint(topic.id, *index, partition.leader_epoch);
         }
     }
+
     let differing = responses.iter().find(|(id, response)| {
         let (fingerprint, offset) = response.split_once(' ').unwrap_or_default();
         fingerprint.parse() != Ok(expected.remove(id).unwrap_or(0))
@@ -259,6 +272,7 @@ fn check_leaders(responses: &[(NodeId, String)], image: &MetadataImage) -> Resul
                 .parse()
                 .is_ok_and(|offset: i64| offset <= image.last_offset().0)
     });
+
     match differing.map(|(id, _)| id).or(expected.keys().next()) {
         Some(id) => Err(Error::NotReady(format!(
             "broker {id} has other metadata, or does not lead all partitions that it should"

@@ -77,6 +77,7 @@ pub(super) async fn run(
         calls,
         next: None,
     };
+
     while let Some((request, sender)) = participant.receive().await {
         let response = match request.step {
             Step::Prepare => participant.describe(&participant.led()),
@@ -143,6 +144,7 @@ impl Participant {
                 ));
             }
         }
+
         Ok(format!(
             "{} {}",
             fingerprint(partitions),
@@ -160,8 +162,10 @@ impl Participant {
             tokio::time::sleep(Duration::from_millis(200) * self.node.node_id.0.unsigned_abs())
                 .await;
         }
+
         let hold = Hold(self.led());
         let begun = Instant::now();
+
         // Before the hold: a leader that was not settled then may have had too low a high watermark.
         let before = fingerprint(&hold.0);
         let is_settled = self.describe(&hold.0);
@@ -172,6 +176,7 @@ impl Participant {
         if StorageBug::BackupWithoutHold.is_planted() {
             drop(Hold(hold.0.clone()));
         }
+
         let sender = self
             .expect(
                 Request {
@@ -181,6 +186,7 @@ impl Participant {
                 begun + self.config.mainstem_backup_max_hold_ms,
             )
             .await;
+
         // A partition that has come meanwhile was not held.
         let is_unchanged =
             fingerprint(&self.led()) == before && hold.0.iter().all(|partition| partition.leads());
@@ -208,6 +214,7 @@ impl Participant {
             cuts,
             self.config.retained_since_ms(now_ms)..now_ms,
         ));
+
         loop {
             let sender = self
                 .expect(
@@ -218,6 +225,7 @@ impl Participant {
                     Instant::now() + COORDINATOR_TIMEOUT,
                 )
                 .await?;
+
             match timeout(POLL_WAIT, &mut upload).await {
                 Ok(index) => {
                     return sender

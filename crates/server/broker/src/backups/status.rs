@@ -39,6 +39,7 @@ impl Status {
             }
             return;
         };
+
         let reason = error.to_string();
         self.failed_attempts += 1;
         tracing::debug!(reason, "an attempt at a restore point has failed");
@@ -101,6 +102,7 @@ impl Status {
             "Restore points in the bucket.",
             self.points,
         );
+
         let bytes = self.newest.as_ref().map_or(0, |point| point.bytes);
         encoder.gauge(
             "mainstem_backup_size_bytes",

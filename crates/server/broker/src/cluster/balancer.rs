@@ -86,6 +86,7 @@ impl Settings {
                 .or_else(|| node.config.properties.get(key).cloned());
             value.or_else(default).unwrap_or_default()
         };
+
         let number = |key: &str| text(key).trim().parse::<u64>().ok();
         Self {
             is_enabled: text(ENABLE).trim().eq_ignore_ascii_case("true"),
@@ -136,12 +137,14 @@ impl Balancer {
         {
             return;
         }
+
         self.last_check = Some(Instant::now());
         let image = self.node.image();
         let mut cluster = view::of(&image, image.topics());
         let lost =
             self.trigger
                 .lost_brokers(&cluster, settings.broker_timeout, Instant::now().into_std());
+
         // Replicas for a broker that is lost come before anything else.
         self.running.take_if(|(_, known)| !lost.is_subset(known));
         if self.running.is_some() || self.trigger.has_work(&cluster, &lost) {
@@ -150,6 +153,7 @@ impl Balancer {
                 self.plan(&cluster, lost);
             }
         }
+
         let done = match self.running.is_some() {
             true => self.step(&cluster, settings.throttle).await,
             false => self.remove_leftovers(&cluster).await,
@@ -194,6 +198,7 @@ impl Balancer {
             self.running = None;
             return self.requests.remove_throttles(cluster).await;
         }
+
         self.requests.send(cluster, &step, throttle).await?;
         self.warn(step.pauses.iter().map(ToString::to_string));
         Ok(())

@@ -61,6 +61,7 @@ pub(crate) async fn watch_brokers(node: Arc<NodeContext>, voter: Quorum) {
                 .entry(registration)
                 .or_insert_with(|| BrokerWatch::start(&node, &voter, broker));
         }
+
         if changes.next().await.is_none() {
             return;
         }

@@ -94,6 +94,7 @@ impl ControllerClient {
                 reply: Box::new(reply) as AnyResponse,
             })
         });
+
         let CommittedDecision { offset, reply } =
             self.commit_any(requester, version, decide).await?;
         Ok(CommittedDecision {

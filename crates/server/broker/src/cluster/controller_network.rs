@@ -119,6 +119,7 @@ impl ControllerConnections {
                 peers: Arc::new(peers),
             }
         });
+
         let peers = route.peers.clone();
         routes.push_front(route);
         routes.truncate(ADDRESSES_PER_CONTROLLER);
@@ -151,6 +152,7 @@ impl ControllerNetwork for ControllerConnections {
                     .response()
                     .await
             };
+
             let response = response.await.map_err(|error| to_io(&error))?;
             let code = ErrorCode(response.error_code);
             match response.response_data {
@@ -246,6 +248,7 @@ mod tests {
             port,
         }];
         network.closed(NodeId(2), &endpoints).await;
+
         let sent = network
             .send(
                 NodeId(2),

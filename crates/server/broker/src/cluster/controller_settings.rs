@@ -41,6 +41,7 @@ impl ConfigSchema for ControllerSettings {
             .unwrap_or_default();
         let properties = to_properties(values);
         config::check_changes(target, &properties, &stored).map_err(|error| error.to_string())?;
+
         let reviewed = self
             .node
             .config
@@ -52,6 +53,7 @@ impl ConfigSchema for ControllerSettings {
                 .check_group_changes(&properties, &stored)
                 .map_err(|error| error.to_string())?;
         }
+
         if target == Target::Topic {
             check_tiering(&self.node, &resource.name, &properties, &stored)?;
         }
@@ -111,6 +113,7 @@ fn check_tiering(
             .any(|broker| store_of(broker).is_some())
     };
     let refusal = |reason| Err(format!("cannot use `remote.storage.enable=true`: {reason}"));
+
     match (was_tiered, is_tiered) {
         (false, false) => Ok(()),
         // Kafka has stored the value, and it has no effect here.
@@ -135,6 +138,7 @@ pub(crate) fn warn_about_stored(node: &NodeContext) {
             "the cluster has ACLs, but this node allows everything; set authorizer.class.name to enforce them"
         );
     }
+
     for (resource, values) in node.image().configs() {
         let Some(target) = target(resource) else {
             continue;

@@ -68,12 +68,14 @@ impl Creations {
         by_name.retain(|_, creation| {
             creation.waiting > 0 || creation.until > now && creation.is_of_use()
         });
+
         let mut made = HashMap::with_capacity(topics.len());
         for topic in topics {
             let name = topic.name.detached();
             if made.contains_key(&name) {
                 continue;
             }
+
             let wanted = self.hasher.hash_one(topic);
             let of_topic = match by_name.get_mut(&name) {
                 Some(known) if known.client == *client && known.wanted == wanted => {
@@ -98,6 +100,7 @@ impl Creations {
             };
             made.insert(name, of_topic);
         }
+
         Attempt {
             creations: self,
             made,

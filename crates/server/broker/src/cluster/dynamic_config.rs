@@ -54,6 +54,7 @@ pub(crate) fn check(
             .into_iter()
             .try_for_each(|key| check_threads(key, &before, &after))?;
     }
+
     node.security.check(&after)?;
     let is_zero = |key: &str, value: &str| {
         let key = key
@@ -62,6 +63,7 @@ pub(crate) fn check(
             .map_or(key, |(_, key)| key);
         POSITIVE.contains(&key) && value.trim() == "0"
     };
+
     match values.iter().find(|(key, value)| is_zero(key, value)) {
         Some((key, _)) => Err(format!("`{key}` cannot become 0 while the broker runs")),
         None => Ok(()),
@@ -97,6 +99,7 @@ fn check_threads(key: &str, before: &ServerConfig, after: &ServerConfig) -> Resu
             before / 2
         ));
     }
+
     if after > before * 2 {
         return Err(format!(
             "`{key}` is {before}, so it may become {} at most, not {after}",
@@ -159,6 +162,7 @@ mod tests {
             })
         });
         planted.await.unwrap();
+
         let mut wire = server.connect();
         for resource_name in ["", "1"].map(Text::from) {
             let change = AlterableConfig {
@@ -201,6 +205,7 @@ mod tests {
             })
             .await
             .unwrap();
+
         let mut wire = server.connect();
         for (key, value, expected) in [
             ("max.connections", Some("50"), ErrorCode::NONE),

@@ -132,6 +132,7 @@ fn refusal(missing: &[Missing], controller: &Address) -> StartError {
              lowered, so use a newer version of Mainstem"
         ));
     }
+
     let list = |text: fn(&Missing) -> String| missing.iter().map(text).collect::<Vec<_>>();
     StartError::Features {
         missing: list(|feature| format!("{} {}", feature.name, feature.level)).join(", "),
@@ -190,6 +191,7 @@ pub(crate) fn adopt(found: Vec<Record>, ours: Vec<Record>) -> Result<Vec<Record>
         }
         record => Ok(Some(record)),
     };
+
     let adopted: Result<Vec<Record>, Error> = found
         .into_iter()
         .filter_map(|record| fits(record).transpose())
@@ -201,6 +203,7 @@ pub(crate) fn adopt(found: Vec<Record>, ours: Vec<Record>) -> Result<Vec<Record>
         }
         _ => false,
     });
+
     if has_eligible_leader_replicas {
         let is_missing = |record: &Record| match record {
             Record::Config(ours) => !adopted.iter().any(|found| sets_the_same(found, ours)),
@@ -265,6 +268,7 @@ mod tests {
                 )
                 .unwrap();
         }
+
         let feature = |name: &str, level, highest| Missing {
             name: name.into(),
             level,
@@ -293,11 +297,13 @@ mod tests {
             )
             .to_string()
         };
+
         let lowered = advice(&[feature("share.version", 2, 0)]);
         assert!(
             lowered.ends_with("--bootstrap-controller c:9093 downgrade --feature share.version=0"),
             "{lowered}"
         );
+
         let newer = advice(&[
             feature("share.version", 2, 0),
             feature(feature::METADATA_VERSION, 36, 33),
@@ -320,6 +326,7 @@ mod tests {
         let newest = feature::MAX_METADATA_VERSION_LEVEL;
         let elr = feature::ELIGIBLE_LEADER_REPLICAS_VERSION;
         let version = level(feature::METADATA_VERSION, newest);
+
         for (found, adopted) in [
             (vec![version.clone()], vec![version.clone()]),
             (
@@ -357,6 +364,7 @@ mod tests {
                 "{found:?}"
             );
         }
+
         let old = level(feature::METADATA_VERSION, OLDEST_METADATA_VERSION - 1);
         let too_new = adopt(
             vec![level(feature::METADATA_VERSION, newest + 1)],
@@ -368,6 +376,7 @@ mod tests {
             too_new.contains("at level 34 of `metadata.version`"),
             "{too_new}"
         );
+
         let refused = adopt(vec![old, level(elr, 1)], ours)
             .unwrap_err()
             .to_string();

@@ -33,12 +33,14 @@ pub(crate) fn cluster_id(
         .meta_properties()
         .map(|properties| properties.cluster_id);
     let refuse = |why| Err(unusable(&dir, why));
+
     if let Some(owner) = owner.as_ref().filter(|_| !files::exists(files, &file)) {
         return refuse(format!(
             "it has a metadata log, but no {META_PROPERTIES}; nothing was changed; restore that file from a backup{}",
             contents(config, &dir, owner)
         ));
     }
+
     let Some(LogOwner {
         cluster_id: known,
         directory_id,
@@ -53,10 +55,12 @@ pub(crate) fn cluster_id(
         }
         return Ok(found);
     };
+
     if let Some(id) = directory_id {
         // Only where the file has lost the id.
         storage.name_directory(&dir, DirectoryId(id));
     }
+
     match (found, known) {
         // Then the metadata log is damaged, and comes from the others.
         (Some(found), Some(known))
@@ -188,6 +192,7 @@ fn contents(config: &ServerConfig, dir: &Path, owner: &LogOwner) -> String {
     else {
         return String::new();
     };
+
     let lines = format!(
         "version=1, cluster.id={cluster_id}, node.id={}",
         config.node.node_id
@@ -253,6 +258,7 @@ mod tests {
             );
             texts.collect::<Vec<_>>()
         };
+
         let names = ("controller.listener.names", "CONTROLLER,OTHER");
         assert_eq!(
             found(&[("listeners", "PLAINTEXT://a:9092")]),
@@ -262,6 +268,7 @@ mod tests {
             found(&[("listeners", listeners), names]),
             ["CONTROLLER://a:9093", "OTHER://a:9094"]
         );
+
         let advertised = ("advertised.listeners", "PLAINTEXT://a:9092,OTHER://b:19094");
         assert_eq!(
             found(&[("listeners", listeners), names, advertised]),

@@ -36,6 +36,7 @@ pub(crate) async fn run(
         return;
     };
     wait_for_witnesses(&node).await;
+
     let thread = match node
         .host
         .threads
@@ -47,6 +48,7 @@ pub(crate) async fn run(
             return;
         }
     };
+
     let network = node.host.network.clone();
     let credentials = node.security.to_controllers.clone();
     let connections =
@@ -61,6 +63,7 @@ pub(crate) async fn run(
         })
         .run(),
     );
+
     let _thread = AbandonOnDrop(Some(thread));
     pending::<()>().await;
 }
@@ -111,6 +114,7 @@ impl Sender {
         let Ok(connection) = peers.connection(id, Purpose::Heartbeat).await else {
             return;
         };
+
         let keepalive = Keepalive {
             node: self.node.node_id,
             broker_epoch: self.node.broker_epoch(),
@@ -121,6 +125,7 @@ impl Sender {
                 .map(|watch| watch.suspects())
                 .unwrap_or_default(),
         };
+
         let request = EnvelopeRequest {
             request_data: message::encode(&keepalive),
             ..Default::default()

@@ -105,6 +105,7 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert!(covered(&lease).is_empty());
+
         for (sent, answered, expected) in [
             (2000, 2000, 2000..2250),
             (4000, 5000, 2000..4250),
@@ -120,6 +121,7 @@ mod tests {
                 "after the heartbeat at {sent}"
             );
         }
+
         lease.give_up();
         assert!(covered(&lease).is_empty());
     }

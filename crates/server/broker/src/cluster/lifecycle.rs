@@ -114,6 +114,7 @@ impl Lifecycle {
                 .0,
             ..Default::default()
         };
+
         let start = Instant::now();
         let session = self.node.config.node.broker_session_timeout_ms;
         let mut is_waiting = false;
@@ -140,6 +141,7 @@ impl Lifecycle {
                             "a broker with this node.id is registered; waiting until its session has ended"
                         );
                     }
+
                     // A process that has ended would be forgotten by now.
                     if start.elapsed() > session * 2 && !std::mem::replace(&mut is_taken, true) {
                         let address = self.registered_address();
@@ -148,6 +150,7 @@ impl Lifecycle {
                             "another broker with the same node.id is running; each broker needs its own"
                         );
                     }
+
                     *last_refusal = Some(error);
                     tokio::time::sleep(REGISTRATION_BACKOFF).await;
                 }
@@ -188,6 +191,7 @@ impl Lifecycle {
             }),
             ..Default::default()
         };
+
         loop {
             match self.controller.send_and_apply(registration.clone()).await {
                 Err(error) if is_retriable(&error) => tokio::time::sleep(SHORT_INTERVAL).await,
@@ -223,6 +227,7 @@ impl Lifecycle {
             .map(|directory| directory.directory_id.0)
             .collect();
         let image = self.node.image();
+
         if let Some(before) = image
             .broker(self.node.node_id)
             .filter(|_| !offline.is_empty())
@@ -273,6 +278,7 @@ impl Heartbeats {
         };
         let (said, status) = watch::channel(first);
         let (renewed, renewals) = watch::channel(Instant::now());
+
         // It ends with the other task.
         tasks::spawn(isolation::track_contact(lifecycle.node.clone(), renewals));
         let task = tasks::spawn(lifecycle.clone().beat(wants_to_leave, said, renewed));
@@ -300,11 +306,13 @@ impl Heartbeats {
         let image = node.image();
         let others = image.live_brokers().any(|broker| broker.id != node.node_id);
         let is_alone = controller.is_local() && !others;
+
         // A broker that was decommissioned has nothing to hand over.
         let is_unregistered = image.broker(node.node_id).is_none();
         if is_alone || is_unregistered || !node.config.node.controlled_shutdown_enable {
             return;
         }
+
         let session = node.config.node.broker_session_timeout_ms;
         let start = Instant::now();
         self.leaving.send_replace(true);
@@ -355,6 +363,7 @@ impl Lifecycle {
             if want_shut_down {
                 self.lease.give_up();
             }
+
             let heartbeat = BrokerHeartbeatRequest {
                 broker_id: self.node.node_id.0,
                 broker_epoch: self.node.broker_epoch().0,
@@ -363,6 +372,7 @@ impl Lifecycle {
                 offline_log_dirs: self.offline_directories(),
                 ..Default::default()
             };
+
             let sent = Instant::now();
             let mut is_behind = false;
             match self.controller.send(Purpose::Heartbeat, heartbeat).await {
@@ -371,12 +381,14 @@ impl Lifecycle {
                         tracing::info!("the controller takes this broker's heartbeats again");
                     }
                     failures = 0;
+
                     let BrokerHeartbeatResponse {
                         is_fenced,
                         should_shut_down,
                         is_caught_up,
                         ..
                     } = reply;
+
                     // It may have lost partitions while it was silent, without being fenced.
                     is_behind = sends_keepalives && !is_caught_up;
                     said.send_replace(HeartbeatStatus {
@@ -384,6 +396,7 @@ impl Lifecycle {
                         may_stop: should_shut_down,
                         answered: Instant::now(),
                     });
+
                     let is_remote = offset == Offset::NONE;
                     if !is_fenced && want_shut_down {
                         renewed.send_replace(sent);
@@ -406,6 +419,7 @@ impl Lifecycle {
                     }
                 }
             }
+
             let is_waiting = want_shut_down || is_behind || said.borrow().is_fenced;
             let pause = if is_waiting {
                 SHORT_INTERVAL.min(config.broker_heartbeat_interval_ms)

@@ -41,6 +41,7 @@ impl MetadataSource {
                 open_quorum(host, config, credentials, cluster_id, directory, listeners).await?,
             ));
         }
+
         let observer = ObserverConfig {
             dir: config.metadata_log_dir(),
             node_id: config.node.node_id,
@@ -190,6 +191,7 @@ async fn open_quorum(
         .collect();
     options.host = host.clone();
     options.bootstrap = bootstrap(&levels);
+
     // With eligible leader replicas every broker must agree on the minimum, so it is the cluster's (KIP-966).
     let unset = Properties::default();
     let of_topics = Layers {
@@ -205,6 +207,7 @@ async fn open_quorum(
         unclean_leader_election: of_topics.unclean_leader_election_enable,
         min_in_sync_replicas: usize::try_from(of_topics.min_insync_replicas).unwrap_or(1),
     };
+
     let interval = Duration::from_secs(
         config
             .node
@@ -217,6 +220,7 @@ async fn open_quorum(
     };
     options.adopt = features::adopt;
     options.endpoints = identity::controller_endpoints(config, &host.network);
+
     if voters.len() > 1 {
         // As in Kafka, these voters have no directories: nobody knows those of the others.
         options.directory_id = Uuid::nil();
@@ -231,12 +235,14 @@ async fn open_quorum(
                 )
             })
             .collect_map();
+
         let own = VoterKey {
             id: config.node.node_id,
             directory: Uuid::nil(),
         };
         options.endpoints = options.voters.get(&own).cloned().into_iter().collect();
     }
+
     for (name, address) in listeners {
         let is_open =
             |endpoint: &&mut VoterEndpoint| *endpoint.listener == **name && endpoint.port == 0;
@@ -244,6 +250,7 @@ async fn open_quorum(
             endpoint.port = address.port();
         }
     }
+
     if !listeners.is_empty() {
         options.network = Arc::new(ControllerConnections::new(
             config,
@@ -252,6 +259,7 @@ async fn open_quorum(
             credentials.clone(),
         ));
     }
+
     options.joins = config
         .other_controllers(|name| host.network.is_own_name(name))
         .is_some();
@@ -267,6 +275,7 @@ async fn open_quorum(
         .metadata_log_max_record_bytes_between_snapshots
         .0;
     options.snapshot_after = config.quorum.metadata_log_max_snapshot_interval_ms;
+
     let mut timeouts = QuorumTimeouts::for_election_timeout(options.election_timeout);
     timeouts.fetch = config.quorum.controller_quorum_fetch_timeout_ms;
     timeouts.request = config.quorum.controller_quorum_request_timeout_ms;

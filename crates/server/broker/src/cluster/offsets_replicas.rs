@@ -45,6 +45,7 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
     let mut is_due = true;
     let mut has_warned = false;
     let mut checked = None;
+
     loop {
         tokio::time::sleep(INTERVAL).await;
         let image = node.image();
@@ -53,12 +54,14 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
             image.brokers().map(|broker| broker.id).collect_set(),
         );
         is_due |= !known.is_subset(&before);
+
         let Some(topic) = image.topic_named(name) else {
             continue;
         };
         if !is_due || checked.replace(image.next_offset()) == Some(image.next_offset()) {
             continue;
         }
+
         let replicas = topic
             .partitions
             .values()
@@ -66,6 +69,7 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
             .min()
             .unwrap_or(configured);
         is_due = replicas < configured;
+
         // One replica is all that a node can have that is alone, and that nobody has asked for more.
         let is_expected = known.len() == 1
             && controller.voter().is_some()
@@ -77,6 +81,7 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
                 "{name} has fewer replicas than {setting}; it gets the others as soon as there are enough brokers"
             );
         }
+
         let moves = if is_due {
             missing_replicas(node, &image, topic, configured)
         } else {
@@ -129,6 +134,7 @@ async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) {
         .iter()
         .flat_map(|topic| &topic.partitions);
     let mut results = partitions.map(|partition| (partition.error_code, &partition.error_message));
+
     match results
         .find(|(code, _)| *code != 0)
         .unwrap_or((response.error_code, &response.error_message))

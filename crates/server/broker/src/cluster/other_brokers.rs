@@ -91,6 +91,7 @@ impl OtherBrokers {
         if std::mem::replace(&mut *addresses_at, image.next_offset()) == image.next_offset() {
             return;
         }
+
         let addresses = image.brokers().filter_map(|broker| {
             let endpoint = broker.endpoint(&self.node.config.inter_broker_listener)?;
             Some((

@@ -26,6 +26,7 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
     };
     let mut changes = node.metadata.changes();
     let mut known = BTreeMap::new();
+
     loop {
         let image = node.image();
         let unknown = image.live_brokers().filter(|broker| {
@@ -36,12 +37,14 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
         let mut epochs: BTreeMap<_, _> = unknown
             .map(|broker| (broker.id, broker.epoch))
             .collect_map();
+
         if epochs.is_empty() {
             match changes.next().await {
                 Some(_) => continue,
                 None => return,
             }
         }
+
         let requests = epochs.keys().map(|id| (*id, request.clone())).collect_map();
         for (id, response) in others.request_each(requests).await {
             if response.error_code != ErrorCode::NONE.0 {
@@ -60,6 +63,7 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
                 node.note_outdated_broker(id, epoch);
             }
         }
+
         if !epochs.is_empty() {
             tokio::time::sleep(RETRY_INTERVAL).await;
         }

@@ -45,6 +45,7 @@ impl ProducerIds {
                 left: allocated.producer_id_len,
             });
         }
+
         let block = block.as_mut().expect("a block was just allocated");
         let id = ProducerId(block.next);
         block.next += 1;

@@ -97,6 +97,7 @@ impl SilenceWatch {
                 },
             )
         };
+
         // After a failure, the next tick tries again.
         if self
             .voter

@@ -70,6 +70,7 @@ impl TopicCreator {
                 }
             }
         };
+
         let mut response = self
             .create(Some(requester), request, version, Some(Box::new(remember)))
             .await;
@@ -82,6 +83,7 @@ impl TopicCreator {
                 *topic = made.clone();
             }
         }
+
         let timed_out =
             |topic: &CreatableTopicResult| topic.error_code == ErrorCode::REQUEST_TIMED_OUT.0;
         if !response.topics.iter().any(timed_out) {
@@ -114,6 +116,7 @@ impl TopicCreator {
                 }
             };
             self.node.wait_until_applied(offset).await;
+
             if offset == Offset::NONE && !request.validate_only {
                 // The controller of another node may answer before this broker knows the topics.
                 let is_known = |topic: &CreatableTopicResult, image: &MetadataImage| {
@@ -129,6 +132,7 @@ impl TopicCreator {
             }
             Ok::<_, quorum::Error>(reply)
         };
+
         match tokio::time::timeout(timeout, created).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => request.refuse(version, error.code(), &error.to_string()),
@@ -161,6 +165,7 @@ impl TopicCreator {
                 replication_factor: -1,
                 ..Default::default()
             };
+
             // The controllers of Apache Kafka leave that to the brokers.
             internal_topics::complete(&mut topic, &self.node.config, brokers);
             CreatableTopic {
@@ -175,6 +180,7 @@ impl TopicCreator {
                 ..Default::default()
             }
         };
+
         let request = CreateTopicsRequest {
             topics: names.iter().map(with_defaults).collect(),
             timeout_ms: AUTOMATIC_TIMEOUT_MS,
@@ -183,6 +189,7 @@ impl TopicCreator {
         let version = *CreateTopicsRequest::VERSIONS.end();
         let created = self.create(requester, request, version, None).await.topics;
         let mut failed = Vec::new();
+
         for topic in created {
             match ErrorCode(topic.error_code) {
                 ErrorCode::NONE => {

@@ -24,10 +24,12 @@ impl AccessControl {
                 source,
             }
         };
+
         let audit_topic = AuditTopic::of(&settings).map_err(invalid)?;
         if !settings.is_enabled() {
             return Ok(None);
         }
+
         let authorizer = Authorizer::new(
             &settings.super_users,
             settings.allow_everyone_if_no_acl_found,

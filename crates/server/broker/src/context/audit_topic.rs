@@ -34,6 +34,7 @@ impl AuditTopic {
         if !settings.is_enabled() {
             return Err("mainstem.audit.topic.enable: only an authorizer can protect the topic; set `authorizer.class.name`".to_owned());
         }
+
         let writers = settings
             .mainstem_audit_topic_writers
             .split(';')
@@ -42,12 +43,14 @@ impl AuditTopic {
             .filter(|name| !name.is_empty())
             .map(str::to_owned)
             .collect();
+
         if let Some(name) = writers.iter().find(|name| !name.contains(':')) {
             return Err(format!(
                 "mainstem.audit.topic.writers: {}",
                 InvalidPrincipal(name.clone())
             ));
         }
+
         Ok(Some(Self {
             writers,
             retention: settings.mainstem_audit_topic_retention_ms,

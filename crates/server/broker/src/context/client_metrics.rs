@@ -133,10 +133,12 @@ impl ClientMetrics {
         if request.metrics.is_empty() || demand.prefixes.is_empty() {
             return Ok(());
         }
+
         let mut data = Vec::new();
         let inflated =
             checked?.inflate(&request.metrics, MAX_INFLATION * self.max_bytes, &mut data);
         inflated.map_err(|_| ErrorCode::INVALID_RECORD)?;
+
         let names = [
             client.client_id.to_owned(),
             base::TopicId(id).to_string(),

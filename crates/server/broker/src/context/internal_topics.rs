@@ -71,6 +71,7 @@ pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_b
         }
         replicas = topic.replication_factor.into();
     }
+
     // With fewer replicas than must be in sync nothing could be written.
     let in_sync = template
         .min_insync_replicas
@@ -85,6 +86,7 @@ pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_b
             template.segment_bytes.max(MIN_SEGMENT_BYTES).to_string(),
         )])
         .chain(in_sync.map(|count| ("min.insync.replicas", count.to_string())));
+
     for (key, value) in configs {
         if !topic.configs.iter().any(|(given, _)| **given == *key) {
             topic
@@ -195,6 +197,7 @@ mod tests {
             numbers,
             "{name}"
         );
+
         let text = |(key, value): &(Text, Option<Text>)| {
             format!("{key}={}", value.as_deref().unwrap_or("null"))
         };
@@ -217,6 +220,7 @@ mod tests {
         ];
         check(OFFSETS_TOPIC, open(), 5, (50, 3), &offsets);
         check(OFFSETS_TOPIC, open(), 0, (50, 1), &offsets);
+
         for (live, replicas, in_sync) in [
             (1, 1, "min.insync.replicas=1"),
             (3, 3, "min.insync.replicas=2"),
@@ -235,6 +239,7 @@ mod tests {
                 (50, replicas),
                 &transactions,
             );
+
             let share = [
                 "cleanup.policy=delete",
                 "compression.type=producer",
@@ -265,6 +270,7 @@ mod tests {
             complete(&mut topic, &config, 1);
             topic.replication_factor
         };
+
         let voters = ("controller.quorum.voters", "1@a:9093,2@b:9093,3@c:9093");
         let servers = (
             "controller.quorum.bootstrap.servers",
@@ -272,6 +278,7 @@ mod tests {
         );
         let listeners = ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093");
         let factor = |value| ("offsets.topic.replication.factor", value);
+
         for quorum in [voters, servers] {
             assert_eq!(
                 replicas(&[
@@ -300,6 +307,7 @@ mod tests {
                 5
             );
         }
+
         assert_eq!(
             replicas(&[factor("3")]),
             1,

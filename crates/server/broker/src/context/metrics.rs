@@ -232,6 +232,7 @@ impl ApiCounters {
             waited_from,
             answered,
         } = *request;
+
         let waited_from = waited_from.unwrap_or(answered);
         for (stage, from, to) in [
             (Stage::RequestQueue, received, begun),
@@ -245,6 +246,7 @@ impl ApiCounters {
                 self.stages[stage as usize].record_duration(to - from);
             }
         }
+
         self.stages[Stage::Total as usize]
             .record_duration(written.saturating_duration_since(received));
         self.request_bytes.record(bytes as u64);
@@ -359,6 +361,7 @@ impl Totals {
                 self.apis.entry(slot).or_default().add(api);
             }
         }
+
         let opened_and_closed = |counters: &ConnectionCounters| {
             // In this order, so that one that closes meanwhile is not counted as gone before it came.
             let closed = counters.closed.get();
@@ -388,10 +391,12 @@ impl ApiTotals {
                 *totals.entry(number).or_default() += counter.get();
             }
         }
+
         for (total, histogram) in self.stages.iter_mut().zip(&api.stages) {
             total.add(histogram);
         }
         self.request_bytes.add(&api.request_bytes);
+
         let ended = api.waits_ended.get();
         self.waiting += api.waits.get().saturating_sub(ended);
     }
@@ -449,6 +454,7 @@ mod tests {
         shard
             .api(ApiKey::Fetch)
             .done(&request, at(writing), at(written));
+
         let mut totals = Totals::default();
         totals.add(&shard);
         let api = totals.api(ApiKey::Fetch).expect("it was counted");
@@ -477,12 +483,14 @@ mod tests {
             .iter()
             .map(|shard| shard.connection(0))
             .collect();
+
         for (shard, version) in metrics.shards.iter().zip([3, 3]) {
             shard.api(ApiKey::Produce).request(version);
             shard
                 .api(ApiKey::Produce)
                 .error(ErrorCode::UNKNOWN_SERVER_ERROR.0);
         }
+
         let totals = metrics.totals();
         let produce = totals.api(ApiKey::Produce).expect("it was counted");
         assert_eq!(
@@ -491,6 +499,7 @@ mod tests {
         );
         assert_eq!(produce.errors, BTreeMap::from([(-1, 2)]));
         drop((waits, connections));
+
         let totals = metrics.totals();
         assert_eq!(totals.api(ApiKey::Produce).map(|api| api.waiting), Some(0));
         assert!(

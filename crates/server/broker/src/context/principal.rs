@@ -93,6 +93,7 @@ impl Principal {
             .read_i16()
             .ok()
             .filter(|version| *version == ENVELOPE_VERSION)?;
+
         let plain = Self::new(
             &reader.read_string(true).ok()?,
             &reader.read_string(true).ok()?,

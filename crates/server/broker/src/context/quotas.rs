@@ -128,6 +128,7 @@ impl Quotas {
         let Some(quota) = quota.flatten() else {
             return Ok(());
         };
+
         let wait = self.with_account(quota, |account| {
             account.add(1.0);
             let wait = account.throttle();
@@ -136,6 +137,7 @@ impl Quotas {
             }
             wait
         });
+
         if wait.is_zero() {
             Ok(())
         } else {

@@ -59,6 +59,7 @@ impl Security {
             file: config.clone(),
             dynamic: Mutex::default(),
         };
+
         let roles = config.node.process_roles;
         let own = config
             .listeners
@@ -73,6 +74,7 @@ impl Security {
             .controller_listener_names
             .first()
             .map(|name| name.to_ascii_uppercase());
+
         // A controller without a listener is alone.
         let for_controllers =
             for_controllers.filter(|name| !roles.controller || served.contains(name));
@@ -83,6 +85,7 @@ impl Security {
             .collect();
         names.cold_sort();
         names.dedup();
+
         for name in names {
             let protocol = config
                 .protocol_of(name)
@@ -90,6 +93,7 @@ impl Security {
             if protocol == SecurityProtocol::Plaintext {
                 continue;
             }
+
             let outbound = match name {
                 name if Some(name) == for_controllers.as_ref() => {
                     Some((Target::Controllers, security.to_controllers.clone()))
@@ -99,6 +103,7 @@ impl Security {
                 }
                 _ => None,
             };
+
             let is_served = served.contains(name);
             let settings = security.settings(&Properties::new());
             match settings.and_then(|settings| {
@@ -121,6 +126,7 @@ impl Security {
                 }
             }
         }
+
         for (key, reason) in unused_settings(config) {
             tracing::warn!("`{key}` has no effect: {reason}");
         }
@@ -151,8 +157,10 @@ impl Security {
         if self.listeners.is_empty() || changes == present {
             return Ok(());
         }
+
         let before = self.settings(&present).ok();
         let after = self.settings(&changes)?;
+
         // A broken file of one listener must not prevent the repair of another one.
         let is_concerned = |listener: &&Arc<SecureListener>| {
             before
@@ -246,6 +254,7 @@ fn unused_settings(config: &ServerConfig) -> Vec<(&str, &'static str)> {
             unused.push((key, "`listener.security.protocol.map` has no such listener"));
         }
     }
+
     let is_requested = config
         .properties
         .get("ssl.client.auth")
@@ -257,6 +266,7 @@ fn unused_settings(config: &ServerConfig) -> Vec<(&str, &'static str)> {
         );
         listener.protocol == SecurityProtocol::SaslSsl && !config.properties.contains_key(&own)
     };
+
     if is_requested && config.listeners.iter().any(ignores_it) {
         unused.push((
             "ssl.client.auth",

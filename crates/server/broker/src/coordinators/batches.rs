@@ -99,6 +99,7 @@ impl<R: BatchRequest> Batcher<R> {
         };
         let queue = queues.entry(broker).or_insert_with(new);
         queue.waiting.push_back((item, receipt));
+
         let free = queue.is_busy.iter().position(|is_busy| !is_busy);
         free.into_iter()
             .for_each(|connection| queue.is_busy[connection] = true);
@@ -149,6 +150,7 @@ impl<R: BatchRequest> Batcher<R> {
                 }
             }
         }
+
         later
             .into_iter()
             .rev()

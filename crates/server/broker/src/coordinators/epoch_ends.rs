@@ -45,6 +45,7 @@ impl EpochEnds {
             else {
                 continue;
             };
+
             let current = known.leader_epoch;
             let epoch = epoch.min(known.leader_epoch);
             if known.leader == Some(self.node.node_id) {
@@ -67,6 +68,7 @@ impl EpochEnds {
                     current_leader_epoch: current.0,
                     leader_epoch: epoch.0,
                 };
+
                 match topics.last_mut().filter(|last| last.topic == topic.name) {
                     Some(last) => last.partitions.push(partition),
                     None => topics.push(OffsetForLeaderTopic {
@@ -76,6 +78,7 @@ impl EpochEnds {
                 }
             }
         }
+
         for topic in self
             .other_brokers
             .request_each(requests)

@@ -136,10 +136,12 @@ impl MarkerWriter {
             // The partition commits nothing any more, so it gets another leader.
             return;
         }
+
         let mut marker = effect.marker(shard.leader_epoch);
         if TransactionBug::PreparedCommitAborted.is_planted() && effect.after > Offset::ZERO {
             marker.end = EndOfTransaction::Abort;
         }
+
         if TransactionBug::LastPartitionAborted.is_planted() {
             let last = effect
                 .partitions
@@ -157,12 +159,14 @@ impl MarkerWriter {
             )
             .await;
         }
+
         let WriteMarkers {
             id, mut partitions, ..
         } = effect;
         let begun = Instant::now();
         let mut warn_after = WARN_AFTER;
         let mut backoff = FIRST_BACKOFF;
+
         while !shard.is_closed() {
             let failed = self.write_once(&marker, &partitions).await;
             let Some(((topic, index), code)) = failed.first_key_value() else {
@@ -172,6 +176,7 @@ impl MarkerWriter {
                     producer: marker.producer,
                 });
             };
+
             if begun.elapsed() >= warn_after {
                 warn_after *= 2;
                 tracing::warn!(
@@ -179,6 +184,7 @@ impl MarkerWriter {
                     "a transaction cannot end, because a partition does not take its marker; check the partition's leader and replicas"
                 );
             }
+
             partitions = failed
                 .keys()
                 .map(|(topic, index)| (topic, *index))
@@ -200,6 +206,7 @@ impl MarkerWriter {
             .map(|(topic, index)| ((topic.clone(), index), ErrorCode::LEADER_NOT_AVAILABLE))
             .collect_map();
         let mut sent = Vec::new();
+
         for (leader, partitions) in by_leader {
             sent.extend(leader.map(|leader| {
                 (
@@ -209,6 +216,7 @@ impl MarkerWriter {
                 )
             }));
         }
+
         let appended: Vec<_> = storage::batch_flushes(|| {
             here.iter()
                 .map(|(topic, index)| ((topic.clone(), index), self.append(topic, index, marker)))
@@ -217,6 +225,7 @@ impl MarkerWriter {
         for (partition, pending) in appended {
             codes.insert(partition, pending.result().await);
         }
+
         for (leader, results, partitions) in sent {
             let results = while_leading(results, || {
                 self.by_leader(&partitions).contains_key(&Some(leader))
@@ -231,6 +240,7 @@ impl MarkerWriter {
                 codes.insert(partition, code);
             }
         }
+
         codes.retain(|_, code| {
             !matches!(*code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH)
         });

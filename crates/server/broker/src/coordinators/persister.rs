@@ -138,6 +138,7 @@ impl Persister {
             }
             self.topic_creator.create_internal(SHARE_TOPIC).await;
         }
+
         let deadline = Instant::now() + self.timeout;
         let mut backoff = FIRST_BACKOFF;
         let mut pending: Vec<usize> = (0..operations.len()).collect();
@@ -151,6 +152,7 @@ impl Persister {
                     results[place] = result;
                 }
             }
+
             pending.retain(|place| {
                 results[*place]
                     .as_ref()
@@ -159,6 +161,7 @@ impl Persister {
             if pending.is_empty() || Instant::now() + backoff >= deadline {
                 return results;
             }
+
             tokio::time::sleep(backoff).await;
             backoff = MAX_BACKOFF.min(backoff * 2);
         }
@@ -202,6 +205,7 @@ impl Persister {
                 .iter()
                 .map(move |index| ((topic.topic_id, *index), operation.clone()))
         });
+
         let operations: Vec<_> = operations.collect();
         let results = self.execute(&group_id, &operations).await;
         let mut failed = BTreeMap::new();
@@ -214,6 +218,7 @@ impl Persister {
                 failed.insert(*topic_id, error);
             }
         }
+
         for (topic_id, error) in &failed {
             tracing::warn!(group = %group_id, %topic_id, %error, "share state was not initialized; the next heartbeat retries");
         }

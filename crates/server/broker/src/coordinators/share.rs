@@ -152,6 +152,7 @@ impl SharePartitions {
                 });
                 Ok((revision.unwrap_or_else(|| Err(not_held()))?, loaded))
             });
+
         let (revision, loaded) = applied.map_err(|error| ShareError::new(error.code(), error))?;
         let deadline = Instant::now() + self.shared.persister.timeout;
         Ok(async move { loaded.wait_until_stored(revision, deadline).await })
@@ -205,6 +206,7 @@ impl SharePartitions {
         {
             return Ok(loaded.clone());
         }
+
         let key = ShareKey {
             group_id: GroupId(group_id.0.detached()),
             ..key
@@ -215,6 +217,7 @@ impl SharePartitions {
         if let Some(replaced) = replaced {
             replaced.close(None);
         }
+
         tasks::spawn(storing::run(
             self.shared.clone(),
             loaded.clone(),

@@ -67,6 +67,7 @@ impl TransactionCoordinator {
         config.expiration_check_interval =
             settings.transaction_remove_expired_transaction_cleanup_interval_ms;
         config.max_wait = settings.add_partitions_to_txn_retry_backoff_max_ms;
+
         let options = RuntimeOptions {
             name: "transaction",
             load_buffer_bytes: settings.transaction_state_log_load_buffer_size.as_usize(),
@@ -147,6 +148,7 @@ impl TransactionCoordinator {
                 )
                 .await;
         }
+
         match reply {
             Ok(Reply::Producer(producer)) => Ok(producer),
             Ok(other) => {

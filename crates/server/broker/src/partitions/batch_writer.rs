@@ -94,6 +94,7 @@ impl BatchWriter {
             version,
             now_ms,
         };
+
         let batch = produced.validate_on_pool(&self.pool).await;
         let batch = batch.map_err(|error| {
             WriteError::new(
@@ -146,6 +147,7 @@ impl BatchWriter {
             .iter()
             .flat_map(|topic| &topic.partition_responses)
             .next();
+
         match result.map(|result| {
             (
                 ErrorCode(result.error_code),

@@ -255,6 +255,7 @@ impl Cleaning {
             shared.rounds.push_front(round);
             shared.rounds.truncate(settings.threads.max(1));
         }
+
         let failure = match &outcome {
             Outcome::Failed(reason) => Some(reason.clone()),
             _ => None,
@@ -263,6 +264,7 @@ impl Cleaning {
             .schedule
             .end(partition, outcome, settings.backoff, Instant::now());
         drop(shared);
+
         let next_try_s = pause.unwrap_or_default().as_secs();
         match failure {
             Some(reason) => {
@@ -362,6 +364,7 @@ impl Cleaning {
                 () = tokio::time::sleep(pause) => {}
                 () = self.has_new_settings.notified() => {}
             }
+
             loop {
                 if due.needs_scan() {
                     due = self.scan_on_thread(replicas.clone()).await;
@@ -395,18 +398,21 @@ impl Cleaning {
             if !topic.config.cleanup_policy.compact || *topic.name == *SHARE_TOPIC {
                 continue;
             }
+
             let config = CompactionConfig::new(&topic.config);
             for (index, log) in topic.logs() {
                 // Its leader compacts it in the bucket.
                 if log.is_tiered() {
                     continue;
                 }
+
                 // A lost marker decides which records stay, and a repair brings back what a tombstone has deleted.
                 if log.missing_from(base::Offset::ZERO).is_some()
                     && replicas.has_others(topic.id, index)
                 {
                     continue;
                 }
+
                 match Candidate::of(log, config, now_ms) {
                     Ok(Some(candidate)) if candidate.dirty_bytes() > 0 => {
                         dirty.push(dirty_log(&candidate));
@@ -424,6 +430,7 @@ impl Cleaning {
                 }
             }
         }
+
         let mut shared = self.shared.lock();
         let now = Instant::now();
         shared.last_look = Some(now);
@@ -434,6 +441,7 @@ impl Cleaning {
         for (partition, error) in failed {
             self.end_round(&partition, Outcome::from(&error), None);
         }
+
         DueLogs {
             candidates: Candidate::by_urgency(candidates),
             fresh_until: Some(now + begun.elapsed() * SCAN_VALIDITY_FACTOR),
@@ -476,8 +484,10 @@ impl Cleaning {
             shared.active += 1;
             shared.cleaner.clone()
         };
+
         let begun = Instant::now();
         let mut pace = |bytes| self.keep_pace(&cleaner, candidate.log(), bytes);
+
         // The storage is ready for a round that ends at any moment.
         let cleaned = catch_unwind(AssertUnwindSafe(|| {
             cleaner.clean(candidate, unix_ms(), &mut pace)
@@ -494,6 +504,7 @@ impl Cleaning {
                 self.end_round(partition, Outcome::Failed(reason), None);
             }
         }
+
         self.shared.lock().active -= 1;
         self.changed.notify_all();
     }

@@ -66,6 +66,7 @@ impl DirectoryAssigner {
             let Some(topic) = image.topic_named(&partition.topic) else {
                 continue;
             };
+
             let known = topic
                 .partition(partition.partition)
                 .and_then(|known| known.directory(self.node.node_id));
@@ -74,6 +75,7 @@ impl DirectoryAssigner {
             if is_known || directory.0.is_nil() || log.topic_id() != Some(topic.id) {
                 continue;
             }
+
             let partition = PartitionData {
                 partition_index: partition.partition,
             };
@@ -88,6 +90,7 @@ impl DirectoryAssigner {
                 break;
             }
         }
+
         let topic = |(topic_id, partitions)| TopicData {
             topic_id,
             partitions,

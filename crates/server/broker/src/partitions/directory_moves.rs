@@ -17,6 +17,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
     if directories < 2 {
         return;
     }
+
     let threads = match live_settings::number(&node, "num.replica.alter.log.dirs.threads") {
         0 => directories,
         threads => usize::try_from(threads).unwrap_or(usize::MAX),
@@ -25,6 +26,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
     let mut running = Vec::<TopicPartition>::new();
     let mut resting = BTreeSet::new();
     let mut looked_at = Instant::now();
+
     loop {
         let max_bytes = u64::from(pace.next_step(&node).await);
         if running.is_empty() || looked_at.elapsed() >= IDLE {
@@ -40,10 +42,12 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
                 .filter(|partition| !resting.contains(partition))
                 .collect();
         }
+
         if running.is_empty() {
             tokio::time::sleep(IDLE).await;
             continue;
         }
+
         let step = |partition: &TopicPartition| {
             let storage = storage.clone();
             let partition = partition.clone();
@@ -52,6 +56,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
                 storage.continue_move(&partition, max_bytes, now_ms)
             })
         };
+
         let steps: Vec<_> = running
             .iter()
             .take(threads)
@@ -72,6 +77,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
                     tracing::error!(%partition, %error, "a step of a move between log directories has failed");
                 }
             }
+
             running.retain(|other| *other != partition);
             resting.insert(partition);
         }

@@ -120,6 +120,7 @@ impl Session {
             }
             return;
         }
+
         let turn = self.take_turn();
         self.order.insert(turn, key.clone());
         let number = self.news.as_mut().map_or(0, |news| news.add(&key));
@@ -320,6 +321,7 @@ impl FetchSessions {
         let Some(watched) = session.partitions.get_mut(key) else {
             return true;
         };
+
         let has_news = answered.has_records || answered.must_tell || watched.told != answered.told;
         // An error was told instead of the marks, which are news again once it has passed.
         watched.told = if answered.must_tell {
@@ -327,6 +329,7 @@ impl FetchSessions {
         } else {
             answered.told
         };
+
         if let Some(news) = &mut session.news {
             // A fetch that looked at everything has not registered the session's waiter.
             let is_due = !admitted.incremental
@@ -338,6 +341,7 @@ impl FetchSessions {
                 false => drop(news.due.remove(&watched.number)),
             }
         }
+
         if let Some(turn) = turn {
             session.order.remove(&watched.turn);
             watched.turn = turn;
@@ -364,6 +368,7 @@ impl FetchSessions {
                 wanted,
             };
         }
+
         let session_id = std::iter::repeat_with(|| new_id() & i32::MAX)
             .find(|id| *id != NO_SESSION && !self.sessions.contains_key(id))
             .expect("the source of ids does not end");
@@ -378,6 +383,7 @@ impl FetchSessions {
             next_turn: 0,
             news: request.from_follower.then(ChangedPartitions::default),
         };
+
         for (key, interest) in &wanted {
             session.watch(key.clone(), *interest);
         }
@@ -401,6 +407,7 @@ impl FetchSessions {
                 expected: session.next_epoch,
             });
         }
+
         if session.by_id != request.by_id {
             return Err(Error::MixedNaming);
         }
@@ -411,14 +418,17 @@ impl FetchSessions {
         for key in &request.forgotten {
             session.forget(key);
         }
+
         session.last_used_ms = now_ms;
         session.next_epoch = if request.epoch == i32::MAX {
             1
         } else {
             request.epoch + 1
         };
+
         let is_empty = session.partitions.is_empty();
         let has_grown = session.partitions.len() > before;
+
         // A client that is answered without a session begins a new one.
         if is_empty || has_grown && self.partition_count() > self.most_partitions {
             let wanted = self
@@ -431,6 +441,7 @@ impl FetchSessions {
                 wanted,
             });
         }
+
         let session = self
             .sessions
             .get_mut(&session_id)
@@ -496,6 +507,7 @@ impl FetchSessions {
             let least = candidates.min_by_key(|(id, session)| (session.worth(), **id));
             least.filter(|(_, session)| session.worth() < worth)
         };
+
         let victim = stale.or_else(least_worth).map(|(id, _)| *id);
         victim.is_some_and(|id| self.sessions.remove(&id).is_some())
     }
@@ -573,12 +585,14 @@ mod tests {
             (first.incremental, partitions_of(&first)),
             (false, vec![0, 1])
         );
+
         let id = first.session_id;
         let steps: [(&[i32], &[i32], &[i32]); 3] = [
             (&[], &[], &[0, 1]),
             (&[2], &[0], &[1, 2]),
             (&[0], &[], &[1, 2, 0]),
         ];
+
         for (epoch, (added, forgotten, expected)) in (1..).zip(steps) {
             let next = sessions
                 .admit(1, request(id, epoch, added, forgotten), || 1)
@@ -644,6 +658,7 @@ mod tests {
                 "a full answer names everything"
             );
         }
+
         let second = sessions
             .admit(1, request(first.session_id, 1, &[], &[]), || 1)
             .unwrap();
@@ -657,6 +672,7 @@ mod tests {
                 ..told(5, false)
             }
         ));
+
         let third = sessions
             .admit(1, request(first.session_id, 2, &[], &[]), || 1)
             .unwrap();
@@ -683,6 +699,7 @@ mod tests {
                 || 7,
             )
             .unwrap();
+
         for partition in 0..4 {
             sessions.note(&first, &key(partition), told(5, false));
         }
@@ -697,12 +714,14 @@ mod tests {
                 )
                 .unwrap()
         };
+
         let all = resume(&mut sessions, &[]);
         assert_eq!(
             partitions_of(&all),
             [0, 1, 2, 3],
             "no partition can wake the session yet"
         );
+
         let registration = sessions.registration(&all).unwrap();
         let partitions: [crate::partitions::waiters::Waiters; 4] = Default::default();
         for (place, partition) in partitions.iter().enumerate() {
@@ -717,6 +736,7 @@ mod tests {
                 },
             );
         }
+
         assert!(sessions.news(&all).is_none());
         partitions[2].wake_all();
         assert_eq!(partitions_of(&sessions.news(&all).unwrap()), [1, 2]);
@@ -725,6 +745,7 @@ mod tests {
         for partition in 0..3 {
             sessions.note(&next, &key(partition), told(5, false));
         }
+
         partitions[3].mark_all();
         assert_eq!(partitions_of(&resume(&mut sessions, &[])), [3]);
     }
@@ -741,6 +762,7 @@ mod tests {
             open(&mut sessions, EVICTION_AGE_MS + 1, &[0]).session_id,
             NO_SESSION
         );
+
         let follower = Request {
             from_follower: true,
             ..request(0, INITIAL_EPOCH, &[0], &[])
@@ -803,6 +825,7 @@ mod tests {
             (NO_SESSION, vec![0, 1, 2])
         );
         assert_ne!(open(&mut sessions, 0, &[0]).session_id, NO_SESSION);
+
         let grown = sessions
             .admit(1, request(id, 1, &[3, 4], &[]), || 1)
             .unwrap();

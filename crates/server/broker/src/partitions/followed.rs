@@ -103,6 +103,7 @@ impl FollowerPartition {
             caught_up_until: None,
             may_have_joined: false,
         };
+
         let role = Mutex::new(Some(role));
         let waiters = Waiters::default();
         Arc::new(Self {
@@ -152,6 +153,7 @@ impl FollowerPartition {
         else {
             return Lane::InSync;
         };
+
         match copying {
             _ if copying.is_in_sync || caught_up_until.is_some_and(|until| now <= until) => {
                 Lane::InSync
@@ -205,6 +207,7 @@ impl FollowerPartition {
         else {
             return Next::Nothing;
         };
+
         match resting_until.filter(|until| *until > now) {
             Some(until) => Next::Rest(until),
             None if self.log.durable_end_offset() < self.log.log_end_offset() => {
@@ -261,6 +264,7 @@ impl FollowerPartition {
                 repair(&self.log, gap, answer, step, records, now_ms)
             }
         });
+
         match done {
             Ok(rest) => {
                 role.resting_until = rest.map(|rest| now + rest);
@@ -295,6 +299,7 @@ impl FollowerPartition {
                 }
             }
         }
+
         drop(present);
         if self.log.high_watermark() != high_watermark {
             self.waiters.wake_all();

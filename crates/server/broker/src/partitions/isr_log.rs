@@ -49,6 +49,7 @@ impl IsrLog {
             .iter()
             .filter(|id| !before.isr.contains(id))
             .map(|id| (*id, Direction::Joined));
+
         for (id, direction) in left.chain(joined) {
             let known = led
                 .and_then(|led| led.inspect(|leader| (leader.lag_of(id), leader.caught_up_at(id))));
@@ -65,6 +66,7 @@ impl IsrLog {
                 summary.max_lag = summary.max_lag.max(lag);
                 continue;
             }
+
             let partition = name();
             let replica = id.0;
             let isr = after
@@ -74,6 +76,7 @@ impl IsrLog {
                 .collect::<Vec<_>>()
                 .join(",");
             let behind_ms = caught_up_at.map(|at| now.saturating_duration_since(at).as_millis());
+
             match direction {
                 Direction::Joined => {
                     tracing::info!(%partition, replica, %isr, "a replica has joined the in-sync replicas");

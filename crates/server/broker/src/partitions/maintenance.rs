@@ -36,6 +36,7 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
             tracing::info!(segments = removed, "retention removed segments");
         }
     });
+
     let period = log.replica_high_watermark_checkpoint_interval_ms;
     every(period, period, |storage| {
         report("high watermarks", storage.checkpoint_high_watermarks());
@@ -47,6 +48,7 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
             report("recovery points", storage.checkpoint_recovery_points());
         },
     );
+
     // At once, because the next start reports the file as missing if there are high watermarks.
     every(
         Duration::ZERO,

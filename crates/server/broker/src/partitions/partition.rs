@@ -174,6 +174,7 @@ impl Partition {
             tells_commits,
         } = leadership;
         self.tells_commits.store(tells_commits, Relaxed);
+
         let epoch = partition.leader_epoch;
         // From now on, the log refuses what comes from an earlier epoch.
         self.log.start_leader_epoch(epoch);
@@ -191,6 +192,7 @@ impl Partition {
             *present = Some(leader);
         }
         self.leader_epoch.store(epoch.0, Release);
+
         // What a crash left behind is as good as new once the disk has it.
         self.request_flush();
     }
@@ -243,6 +245,7 @@ impl Partition {
         }) {
             return None;
         }
+
         let is_there = |id: NodeId| {
             image
                 .broker(id)
@@ -435,6 +438,7 @@ impl Partition {
         if !self.has_enough_replicas() {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
         }
+
         let epoch = self.leader_epoch();
         let placement = Placement {
             base_offset: Offset::ZERO,
@@ -544,12 +548,14 @@ impl Partition {
                 is_active: broker.is_active(),
             })
         };
+
         if from.epoch != BrokerEpoch::NONE
             && registration(from.broker).is_some_and(|known| from.epoch < known.epoch)
         {
             // Sent before the broker started again.
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
+
         let mut fits = Ok(());
         let mut has_deleted = false;
         let leads = self.update(|leader| {
@@ -559,6 +565,7 @@ impl Partition {
                 // It may know of a reassignment that is not known here yet.
                 false => Err(Mismatch::UnknownLeaderEpoch),
             };
+
             match fetch {
                 Ok(fetch) => {
                     let start = leader.log_start_of(from.broker);
@@ -573,10 +580,12 @@ impl Partition {
                 }
             }
         });
+
         if has_deleted {
             // Somebody may wait for it who deletes records.
             self.waiters.wake_all();
         }
+
         match fits {
             _ if !leads => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             Ok(()) => Ok(None),
@@ -676,6 +685,7 @@ impl Partition {
             }
             progress
         };
+
         if let Some(change) = propose {
             self.proposals.add((self.topic_id, self.index), change);
         }
@@ -748,6 +758,7 @@ mod tests {
         let mut admin = server.connect();
         let mut producer = server.connect();
         admin.create("t", 1);
+
         let partition = server.services().topics.partition("t", 0).unwrap();
         let held = partition.commits.lock();
         let topic_names = vec!["t".into()];
@@ -762,6 +773,7 @@ mod tests {
         testkit::eventually("the topic is deleted", || {
             server.node().image().topic_id("t").is_none().then_some(())
         });
+
         let request = InitProducerIdRequest {
             transactional_id: None,
             ..Default::default()

@@ -177,6 +177,7 @@ mod tests {
         };
         let mut refused = RefusedBatches::default();
         refused.note(partition(0), sequences(0, 5), code, 0);
+
         let play = |&(ms, index, epoch, first): &(i64, i32, i16, i32)| {
             let error = refused.take_error(partition(index), sequences(epoch, first), ms);
             error.inspect(|code| refused.note(partition(index), sequences(epoch, first), *code, ms))

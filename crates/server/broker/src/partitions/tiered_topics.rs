@@ -27,6 +27,7 @@ impl Tiering {
             ),
             (None, None) => return,
         };
+
         if let Some(remote) = slot.get() {
             remote.configure(&topic.config);
         } else if is_needed {

@@ -90,6 +90,7 @@ impl From<Rejected> for BatchError {
             (_, Kind::Invalid) => ErrorCode::INVALID_RECORD,
             (_, Kind::InvalidTimestamp) => ErrorCode::INVALID_TIMESTAMP,
         };
+
         let record_errors = rejected
             .record_errors()
             .iter()
@@ -152,6 +153,7 @@ impl ProducedBatch {
         {
             return None;
         }
+
         match self.check_records(&batch, MAX_INLINE_BYTES) {
             Err(Rejected::Unreadable(Error::TooLarge {
                 limit: MAX_INLINE_BYTES,
@@ -255,16 +257,19 @@ impl ProducedBatch {
             }
             rejected => rejected.into(),
         })?;
+
         // No record is larger than its batch, so the default costs nothing.
         if self.max_record_size < inflated_limit {
             self.check_record_sizes(batch, inflated_limit)?;
         }
+
         if accepted.body.as_ptr() == batch.body().as_ptr()
             && (accepted.header == *batch.header()
                 || self.topic.message_timestamp_type == TimestampType::LogAppendTime)
         {
             return Ok(batch.clone());
         }
+
         let mut bytes = BytesMut::with_capacity(accepted.header.size_in_bytes());
         bytes.extend_from_slice(&accepted.header.to_bytes());
         bytes.extend_from_slice(&accepted.body);

@@ -102,6 +102,7 @@ impl AdminPort {
                 server: None,
             });
         }
+
         let (listener, address) = bind(&name).map_err(|source| StartError::Bind {
             address: name.clone(),
             source,
@@ -209,6 +210,7 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Respon
         Some(services) => services.reasons_not_ready(),
         None => vec![node.stage.lock().reason()],
     };
+
     let (code, status) = match reasons.is_empty() {
         true => (StatusCode::OK, "ready"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "not ready"),

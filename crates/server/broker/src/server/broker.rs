@@ -310,6 +310,7 @@ impl Broker {
             .backups
             .get()
             .inspect(|backups| backups.stop());
+
         // After the last broker has left, the topic has no leader.
         if let Some(writer) = &self.audit_writer {
             writer.announce_stop().await;
@@ -323,6 +324,7 @@ impl Broker {
         for task in &self.tasks {
             task.abort();
         }
+
         let Self {
             services,
             source,
@@ -331,6 +333,7 @@ impl Broker {
             admin,
             ..
         } = self;
+
         let threads = services.node.host.threads.clone();
         let stopped = tasks::blocking(&threads, move || {
             shards.lock().stop();
@@ -342,6 +345,7 @@ impl Broker {
             fetchers.stop();
             services.storage.shutdown(services.node.broker_epoch())
         });
+
         let stopped = stopped.await.expect("closing logs does not panic");
         source.shutdown().await;
         drop(admin);
@@ -358,6 +362,7 @@ impl Broker {
             groups,
             ..
         } = &*self.services;
+
         let reconfigurer = Reconfigurer {
             node: node.clone(),
             connection_limits: self.connection_limits.clone(),
@@ -367,6 +372,7 @@ impl Broker {
             storage: storage.clone(),
             transactions: self.services.transactions.clone(),
         };
+
         let image = node.image();
         reconfigurer.apply(&image);
         let loading_node = node.clone();
@@ -381,10 +387,12 @@ impl Broker {
                 replicas,
             )
         };
+
         // Recovery can take minutes. This node's controller must go on meanwhile: it may lead.
         let now_ms = node.now_ms();
         let loaded = tasks::blocking(&node.host.threads, move || loading.load(now_ms, &config));
         loaded.await.expect("opening logs does not panic")?;
+
         let publisher = MetadataPublisher::new(
             reconfigurer,
             topics.clone(),
@@ -439,6 +447,7 @@ impl Broker {
             cleaning,
             ..
         } = &*self.services;
+
         let leader_tasks = LeaderTasks {
             node: node.clone(),
             controller: controller.clone(),
@@ -449,6 +458,7 @@ impl Broker {
             lease: self.services.lease.clone(),
             proposals,
         };
+
         let assigner = DirectoryAssigner {
             node: node.clone(),
             controller: controller.clone(),
@@ -472,12 +482,14 @@ impl Broker {
                 .clone()
                 .run(node.clone(), self.services.lease.clone()),
         ));
+
         if let Some(tiering) = &self.services.tiering {
             self.tasks.push(tasks::spawn(deleted_topics::run(
                 tiering.clone(),
                 topics.clone(),
             )));
         }
+
         balancer::warn_about_marks_in_file(node);
         if let Some(voter) = controller.voter() {
             self.tasks.push(tasks::spawn(scrubbing::run_for_metadata(
@@ -491,12 +503,14 @@ impl Broker {
                 controller.clone(),
             )));
         }
+
         if node.config.node.process_roles.broker {
             self.tasks.push(tasks::spawn(offsets_replicas::run(
                 node.clone(),
                 controller.clone(),
             )));
         }
+
         self.tasks
             .push(tasks::spawn(outdated_brokers::run(node.clone())));
         self.tasks.push(tasks::spawn(assigner.run()));
@@ -564,6 +578,7 @@ fn services(
         topic_creator.clone(),
         client_memory.clone(),
     );
+
     let groups = Arc::new(GroupCoordinator::new(node, persister.clone(), epoch_ends));
     let transactions =
         TransactionCoordinator::new(node, topics.clone(), groups.clone(), producer_ids.clone());
@@ -607,6 +622,7 @@ fn bind(
     if for_controllers && !config.node.process_roles.controller {
         return Ok(bound);
     }
+
     for listener in &config.listeners {
         if config.is_controller_listener(&listener.name) != for_controllers {
             continue;
@@ -650,6 +666,7 @@ async fn open_storage(
         .map_err(|why| identity::unusable(&config.metadata_log_dir(), why))?;
     super::identity_copy::restore(host, config);
     empty_folders::check(&*host.files, config)?;
+
     let mut options = StorageOptions::new(config.log_dirs());
     options.file_system = host.files.clone();
     options.threads = host.threads.clone();
@@ -659,6 +676,7 @@ async fn open_storage(
     options.producer_id_expiration_check = config.log.producer_id_expiration_check_interval_ms;
     options.recovery_threads_per_directory =
         usize::try_from(config.log.num_recovery_threads_per_data_dir).unwrap_or(1);
+
     let storage = LogManager::open(options)
         .map_err(|error| identity::explain_damage(&*host.files, config, error))?;
     let cluster_id = match identity::cluster_id(host, config, &storage)? {

@@ -132,6 +132,7 @@ fn is_missing(
     let Some(registration) = image.broker(config.node.node_id) else {
         return Ok(false);
     };
+
     let log_dirs = config.log_dirs();
     let without_id = identities
         .iter()

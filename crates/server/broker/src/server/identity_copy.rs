@@ -19,14 +19,17 @@ pub(super) fn restore(host: &Host, config: &ServerConfig) {
         else {
             continue;
         };
+
         let is_damaged = found.len() < text.len() && text.starts_with(&found)
             || differs_in_one_bit(&found, text);
+
         // A folder that somebody has emptied must not pass for the one that had the logs.
         let has_logs = || {
             host.files
                 .list(&folder)
                 .is_ok_and(|entries| entries.iter().any(|entry| entry.is_folder))
         };
+
         // Node ids that differ in one bit are usual, so the settings decide.
         let node_id = config.node.node_id.to_string();
         let is_ours = || {
@@ -84,6 +87,7 @@ mod tests {
             ("controller.quorum.voters", "9@127.0.0.1:1"),
             ("log.dirs", "/data"),
         ];
+
         let config = ServerConfig::from_properties(settings).unwrap();
         let path = Path::new("/data/meta.properties");
         for (found, expected) in [

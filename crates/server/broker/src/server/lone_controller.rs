@@ -92,6 +92,7 @@ mod tests {
                 ("mainstem.admin.listener", ""),
                 ("log.dirs", &data),
             ];
+
             let config = ServerConfig::from_properties(always.into_iter().chain(setting)).unwrap();
             let served = served_listeners(&Network::Real, &config);
             assert_eq!(
@@ -99,6 +100,7 @@ mod tests {
                 starts,
                 "{protocol}, {setting:?}"
             );
+
             if starts {
                 assert!(missing_feature(&config).is_none());
                 let broker = Broker::start(config).await.unwrap();

@@ -128,6 +128,7 @@ impl MetadataPublisher {
                 publisher.apply(&everything);
             })
             .await;
+
         loop {
             let retry = (!self.without_log.is_empty()).then(|| Instant::now() + RETRY_INTERVAL);
             let next = match retry.into_iter().chain(self.isr_log.next_summary()).min() {
@@ -165,6 +166,7 @@ impl MetadataPublisher {
         if changes.quotas {
             self.node.quotas.configure(&after);
         }
+
         if changes
             .configs
             .iter()
@@ -172,6 +174,7 @@ impl MetadataPublisher {
         {
             self.node.client_metrics.configure(&after);
         }
+
         let mut table = TopicTable::clone(&self.topics.load());
         // Closed once more when they are out of the table, for whoever looked them up there after the first time.
         let mut gone = self.remove_topics(&mut table, &changes.topics_deleted);
@@ -181,6 +184,7 @@ impl MetadataPublisher {
             self.read_throttles(&topic);
             table.insert(Arc::new(topic));
         }
+
         self.reconfigure(&mut table, &after, changes);
         changes
             .partitions
@@ -190,6 +194,7 @@ impl MetadataPublisher {
             self.fetchers
                 .learn(&after, &self.node.config.inter_broker_listener);
         }
+
         if self.has_roles {
             for update in &changes.partitions {
                 self.log_isr_change(&table, update);
@@ -202,6 +207,7 @@ impl MetadataPublisher {
                 self.apply_partition(&mut table, update);
             }
         }
+
         self.begin_logs_on_new_disk(&table);
         self.transactions.review(&table, &after, changes);
         self.topics.publish(table);
@@ -257,6 +263,7 @@ impl MetadataPublisher {
                 .collect_set(),
             false => topic.partitions.keys().copied().collect_set(),
         };
+
         for index in changed {
             match self.topics.partition(name, index) {
                 Some(partition) => runtime.lead(&partition),
@@ -347,6 +354,7 @@ impl MetadataPublisher {
             _ => self.leave(&mut topic, update),
         };
         self.serve_tier(&topic, update);
+
         let replicas = update.partition.replication_factor();
         if update
             .before
@@ -356,6 +364,7 @@ impl MetadataPublisher {
         {
             log.set_config(LogConfig::new(&topic.config, replicas));
         }
+
         table.insert(Arc::new(topic));
         gone
     }
@@ -366,6 +375,7 @@ impl MetadataPublisher {
         followed
             .iter()
             .for_each(|followed| self.fetchers.remove(followed));
+
         let partition = &update.partition;
         let leadership = Leadership {
             me: InSyncReplica {
@@ -387,11 +397,13 @@ impl MetadataPublisher {
                 .replica_selector_class
                 .is_some(),
         };
+
         if let Some(partition) = topic.partitions.get(&index) {
             let settings = leadership.settings;
             partition.decided(leadership);
             return partition.configure(settings);
         }
+
         match self.open(&topic.config, update) {
             Ok(log) if !self.may_lead(topic, update, &log, followed.is_some()) => {
                 self.without_log.insert((topic.id, index));
@@ -420,6 +432,7 @@ impl MetadataPublisher {
         let epoch = update.partition.leader_epoch;
         let gone = topic.partitions.remove(&index);
         gone.iter().for_each(|partition| partition.close());
+
         let copying = self.copying((topic.id, index), &update.partition);
         if let Some(followed) = topic
             .followed
@@ -429,6 +442,7 @@ impl MetadataPublisher {
             self.fetchers.update(followed, copying);
             return gone;
         }
+
         if let Some(former) = topic.followed.remove(&index) {
             self.fetchers.remove(&former);
         }
@@ -461,12 +475,14 @@ impl MetadataPublisher {
         if self.waits_on_new_disk(update) {
             self.on_new_disk.insert((topic.id, index));
         }
+
         let had_replica = update
             .before
             .as_ref()
             .is_some_and(|before| before.replicas.contains(&self.node.node_id));
         let partition = TopicPartition::new(&*topic.name, index);
         let has_moved_away = had_replica && !update.is_replica(self.node.node_id);
+
         if has_moved_away
             && self.storage.has_log_of(topic.id, &partition)
             && let Err(error) = self.storage.delete(&partition, self.node.now_ms())
@@ -494,6 +510,7 @@ impl MetadataPublisher {
             }
             _ => {}
         }
+
         self.node.metrics.metadata.apply_errors.increment();
         tracing::error!(topic = %update.topic.name, partition = update.index, %error, "a log cannot be opened");
     }
@@ -507,12 +524,14 @@ impl MetadataPublisher {
         if self.maybe_offline.contains(&(topic.id, update.index)) {
             return Err(storage::Error::NoDirectory);
         }
+
         let create = CreateLog {
             partition: TopicPartition::new(&*topic.name, update.index),
             topic_id: Some(topic.id),
             config: LogConfig::new(config, update.partition.replication_factor()),
             directory: None,
         };
+
         match self
             .storage
             .get_or_create(create.clone(), self.node.now_ms())
@@ -537,12 +556,14 @@ impl MetadataPublisher {
         if offline.is_empty() {
             return;
         }
+
         let broken: BTreeSet<_> = self
             .storage
             .broken_logs()
             .into_iter()
             .map(|(partition, _)| partition)
             .collect_set();
+
         for topic in image.topics() {
             let is_here =
                 |partition: &::metadata::Partition| partition.replicas.contains(&self.node.node_id);
@@ -557,6 +578,7 @@ impl MetadataPublisher {
                 }
             }
         }
+
         if !self.maybe_offline.is_empty() {
             let directories = offline
                 .iter()
@@ -588,6 +610,7 @@ impl MetadataPublisher {
         if moved.is_empty() {
             return;
         }
+
         tracing::info!(
             logs = moved.len(),
             "replicas that have moved to other brokers are deleted"
@@ -610,6 +633,7 @@ impl MetadataPublisher {
                 .filter(|topic| storage.has_log_of(topic.id, log));
             topic?.partition(log.partition)
         };
+
         let open = storage
             .logs()
             .into_iter()
@@ -669,8 +693,10 @@ impl MetadataPublisher {
                 .values()
                 .for_each(|followed| self.fetchers.remove(followed));
         }
+
         gone.iter()
             .for_each(|partition: &Arc<Partition>| partition.close());
+
         // Also those that could not be opened, and are not served.
         let mut logs = Vec::new();
         for topic in topics {
@@ -682,10 +708,12 @@ impl MetadataPublisher {
                 partitions.filter(|partition| self.storage.has_log_of(topic.id, partition)),
             );
         }
+
         for (partition, error) in self.storage.delete_all(&logs, self.node.now_ms()) {
             self.node.metrics.metadata.apply_errors.increment();
             tracing::error!(%partition, %error, "a deleted partition's log stays until the next start");
         }
+
         let topics = topics
             .iter()
             .map(|topic| (topic.name.clone(), topic.id))
@@ -735,6 +763,7 @@ impl MetadataPublisher {
         if brokers_changed {
             self.reconfigurer.apply(image);
         }
+
         let names: BTreeSet<Text> = match brokers_changed {
             true => table.iter().map(|topic| topic.name.clone()).collect_set(),
             false => changes
@@ -744,6 +773,7 @@ impl MetadataPublisher {
                 .map(|resource| resource.name.clone())
                 .collect_set(),
         };
+
         for name in names {
             let Some(topic) = table.by_name(&name) else {
                 continue;
@@ -753,6 +783,7 @@ impl MetadataPublisher {
             if config == *topic.config && record_limits == topic.record_limits {
                 continue;
             }
+
             let mut topic = Topic::clone(topic);
             topic.config = Arc::new(config);
             topic.record_limits = record_limits;
@@ -799,6 +830,7 @@ impl MetadataPublisher {
                 counters.isr_expands.increment();
             }
         }
+
         let was_safe = |leader| {
             before.isr.contains(leader) || before.eligible_leader_replicas.contains(leader)
         };

@@ -46,6 +46,7 @@ pub(crate) async fn text(services: &Services) -> String {
     if let Some(backups) = services.backups.get() {
         backups.write_metrics(services.node.now_ms(), &mut encoder);
     }
+
     transactions::write(services, &mut encoder);
     groups::write(services, &mut encoder).await;
     share::write(services, &mut encoder).await;

@@ -52,11 +52,13 @@ impl ClassicGroup {
                 Member::imported(group.next_order, &stored, &protocols),
             );
         }
+
         (group.protocol_type, group.generation) = (Some(protocol_type), generation);
         group.protocol = Some(group.select_protocol()?);
         group.subscribed = group.compute_subscribed();
         group.enter(turn, State::Stable);
         group.start(turn);
+
         let record = group.record(|_, member| member.assignment.clone());
         Some((group, record))
     }

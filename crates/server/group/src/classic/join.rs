@@ -47,12 +47,14 @@ impl ClassicGroup {
                 .as_ref()
                 .and_then(|id| self.instances.get(id))
         };
+
         // A static member without its id takes the place it had.
         let place = join
             .member_id
             .as_ref()
             .or_else(instance)
             .and_then(|id| self.members.get(id));
+
         match self.state {
             State::Empty | State::Dead => true,
             // After a load with more members than allowed, the first ones to join stay.
@@ -148,6 +150,7 @@ impl ClassicGroup {
             }
             return self.add(turn, token, join, &member_id.detached());
         }
+
         if let Err(error) = self.validate(member_id, join.instance_id.as_ref()) {
             return turn.answer(token, Err(error));
         }
@@ -155,6 +158,7 @@ impl ClassicGroup {
             .members
             .get(member_id)
             .is_some_and(|member| member.matches(&join.protocols));
+
         match self.state {
             State::PreparingRebalance => {
                 self.rejoin(turn, token, join, member_id, "joins the round")
@@ -203,11 +207,13 @@ impl ClassicGroup {
         if self.members.is_empty() {
             self.protocol_type = Some(join.protocol_type.detached());
         }
+
         self.leader.get_or_insert_with(|| member_id.clone());
         self.next_order += 1;
         let mut member = Member::new(join, self.next_order);
         member.is_new = true;
         member.awaiting_join = Some(token);
+
         let timer = || Timer::Session(self.id.clone(), member_id.clone());
         member.allow_silence(turn, GroupConfig::NEW_MEMBER_JOIN_TIMEOUT, timer);
         self.insert(member_id.clone(), member);
@@ -251,6 +257,7 @@ impl ClassicGroup {
             self.persist_replacement(turn, token, join, replacement, old_leader);
             return;
         }
+
         let member = self
             .members
             .get_mut(new_id)
@@ -278,14 +285,17 @@ impl ClassicGroup {
             turn.fail(old.awaiting_join.take(), &fenced);
             turn.fail(old.awaiting_sync.take(), &fenced);
         }
+
         turn.timers.cancel(
             old.timer_at.take(),
             Timer::Session(self.id.clone(), old_id.clone()),
         );
+
         let mut member = old.clone();
         member.is_new = false;
         member.update(join);
         self.insert(new_id.clone(), member);
+
         let was_leader = self.is_leader(old_id);
         if was_leader {
             self.leader = Some(new_id.clone());
@@ -293,6 +303,7 @@ impl ClassicGroup {
         if self.pending_sync.remove(old_id) {
             self.pending_sync.insert(new_id.clone());
         }
+
         Replacement {
             old_id: old_id.clone(),
             old,
@@ -314,6 +325,7 @@ impl ClassicGroup {
         turn.out
             .records
             .push(records::group_metadata(&self.id, &record));
+
         let member_id = replacement.new_id.clone();
         let leads = self.is_leader(&member_id);
         let joined = if join.can_skip_assignment {
@@ -345,12 +357,14 @@ impl ClassicGroup {
             new_id,
             was_leader,
         } = replacement;
+
         if let Some(new) = self.take_out(&new_id) {
             turn.timers.cancel(
                 new.timer_at,
                 Timer::Session(self.id.clone(), new_id.clone()),
             );
         }
+
         self.insert(old_id.clone(), old);
         if was_leader {
             self.leader = Some(old_id.clone());

@@ -31,6 +31,7 @@ impl ClassicGroup {
         });
         let left = left.collect();
         let gone = before - self.members.len();
+
         if gone > 0 {
             let said = leave
                 .members
@@ -73,12 +74,14 @@ impl ClassicGroup {
             self.pending.remove(member_id);
             return self.maybe_complete_join(turn);
         }
+
         let Some(member) = self.members.get_mut(member_id) else {
             return;
         };
         if !member.judge(turn, || Timer::Session(self.id.clone(), member_id.clone())) {
             return;
         }
+
         let group_id = self.id.clone();
         let expired = member_id.clone();
         turn.notify(Notice::MemberExpired {

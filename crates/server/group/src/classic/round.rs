@@ -152,6 +152,7 @@ impl ClassicGroup {
         );
         self.subscribed = self.compute_subscribed();
         self.enter(turn, State::CompletingRebalance);
+
         let member_ids: Vec<_> = self.members.keys().cloned().collect();
         for member_id in &member_ids {
             let member = self
@@ -170,6 +171,7 @@ impl ClassicGroup {
             }
             self.record_heartbeat(turn, member_id);
         }
+
         self.pending_sync = member_ids.into_iter().collect_set();
         self.set_sync_timer(turn);
         self.notice_generation(turn);

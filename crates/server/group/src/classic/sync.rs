@@ -97,6 +97,7 @@ impl ClassicGroup {
         turn.out
             .records
             .push(records::group_metadata(&self.id, &record));
+
         for member in record.members {
             let waiting = self
                 .members
@@ -107,6 +108,7 @@ impl ClassicGroup {
                 self.record_heartbeat(turn, &member.member_id);
             }
         }
+
         let group_id = self.id.clone();
         let generation = self.generation;
         turn.notify(Notice::Stabilized {

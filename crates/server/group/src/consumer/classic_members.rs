@@ -121,6 +121,7 @@ impl ConsumerGroup {
         if differs(&sync.protocol_type, &PROTOCOL_TYPE) || differs(&sync.protocol, &protocol.name) {
             return Err(Error::InconsistentProtocol);
         }
+
         self.extend_session(turn, &sync.member_id, &member.profile);
         // A member that must give up partitions learns which ones from this response.
         if member.progress.epoch < self.target.epoch
@@ -128,6 +129,7 @@ impl ConsumerGroup {
         {
             return Err(self.ask_to_join(turn, &sync.member_id, member));
         }
+
         turn.cancel_rebalance_timeout(&self.id, &sync.member_id);
         let assignment = encode_assignment(turn.cluster, member.progress.assigned.keys(), protocol);
         Ok(SyncReply {
@@ -150,6 +152,7 @@ impl ConsumerGroup {
             heartbeat.generation,
         )?;
         self.extend_session(turn, member_id, &member.profile);
+
         // There may be no other member whose heartbeat would compute a target.
         let update = Update {
             member_id,
@@ -166,6 +169,7 @@ impl ConsumerGroup {
                 .iter()
                 .all(|partition| self.is_free_for(progress, *partition)),
         };
+
         if can_go_on || progress.epoch < target.epoch {
             Err(self.ask_to_join(turn, member_id, member))
         } else {

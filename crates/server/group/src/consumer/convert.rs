@@ -65,27 +65,32 @@ impl ConsumerGroup {
                 "group.consumer.migration.policy is `{policy}`; stop all members first"
             ));
         }
+
         if !classic.is_consumer() {
             return Err(format!(
                 "they are of type `{}`, not consumers; use another group id",
                 summary.protocol_type
             ));
         }
+
         if summary.members > max_size(cluster) {
             return Err(format!(
                 "its {} members are more than group.consumer.max.size",
                 summary.members
             ));
         }
+
         let (Generation(generation), members) = classic.export();
         let mut group = Self::empty(summary.group_id);
         group.target.epoch = generation.max(INITIAL_EPOCH);
+
         // A round that was under way is replaced by a new target.
         group.epoch = if classic.state() == crate::State::Stable {
             group.target.epoch
         } else {
             group.next_epoch()
         };
+
         let mut claims = Vec::with_capacity(members.len());
         for ClassicMember { stored, protocols } in members {
             let (subscription, assigned) = read_member(cluster, &stored, &protocols)?;
@@ -104,22 +109,26 @@ impl ConsumerGroup {
             };
             group.set_profile(&stored.member_id, profile);
         }
+
         let mut taken = Assignment::new();
         claims
             .iter_mut()
             .for_each(|(_, assigned, _)| assigned.retain(|partition| taken.insert(*partition)));
+
         // If the leader has left partitions out, the hash stays 0, and the first heartbeat computes a target.
         let topics = group
             .index
             .topics
             .keys()
             .filter_map(|name| cluster.topic_named(name));
+
         if topics
             .flat_map(|topic| (0..topic.partition_count).map(|index| (topic.id, index)))
             .all(|it| taken.contains(&it))
         {
             group.metadata_hash = cluster.metadata_hash(group.index.topics.keys());
         }
+
         for (member_id, mut assigned, owned) in claims {
             // During a cooperative rebalance a member can still own a partition that is assigned to nobody.
             assigned.extend(
@@ -127,6 +136,7 @@ impl ConsumerGroup {
                     .into_iter()
                     .filter(|partition| taken.insert(*partition)),
             );
+
             let held = assigned
                 .iter()
                 .map(|partition| (*partition, generation))
@@ -181,6 +191,7 @@ impl ConsumerGroup {
         {
             return false;
         }
+
         let members = self
             .members
             .iter()
@@ -206,11 +217,13 @@ impl ConsumerGroup {
         if !is_last || !self.may_downgrade(turn, self.members.len()) {
             return None;
         }
+
         let others = || {
             self.members
                 .iter()
                 .filter(|(member_id, _)| *member_id != former_id)
         };
+
         // Without a rebalance, the assignment must be complete and fit the subscription (KAFKA-19546).
         let is_settled = !update.changes_subscription()
             && self.state() != State::Assigning
@@ -219,6 +232,7 @@ impl ConsumerGroup {
             && self.members.iter().all(|(id, member)| {
                 self.target.members.get(id) == Some(&member.progress.assignment())
             });
+
         let members =
             others().map(|(member_id, member)| (member_id, &member.profile, &member.progress));
         let members = members.chain([(update.member_id, update.profile, &former.progress)]);
@@ -245,6 +259,7 @@ impl ConsumerGroup {
             newest_epoch =
                 newest_epoch.max(Some(progress.epoch).filter(|epoch| *epoch >= INITIAL_EPOCH));
         }
+
         let generation = Generation(newest_epoch.unwrap_or(self.epoch));
         let (mut classic, mut record) =
             ClassicGroup::import(turn, &self.id, (PROTOCOL_TYPE, generation), converted)?;
@@ -267,6 +282,7 @@ impl ConsumerGroup {
                 format!("member {member_id} has left, and only classic members remain"),
             );
         }
+
         self.write_tombstones(&mut turn.out.records);
         turn.out
             .records
@@ -286,6 +302,7 @@ fn read_member(
     let member_id = &stored.member_id;
     let unreadable =
         |what| format!("the {what} of member `{member_id}` cannot be read; stop all members first");
+
     // No protocol is chosen before the first round ends.
     let metadata = Some(&stored.subscription).filter(|metadata| !metadata.is_empty());
     let metadata = metadata.or_else(|| Some(&protocols.first()?.metadata));
@@ -294,6 +311,7 @@ fn read_member(
     if stored.assignment.is_empty() {
         return Ok((subscription, Assignment::new()));
     }
+
     let assignment: ConsumerProtocolAssignment =
         subscription::decode(&stored.assignment).map_err(|_| unreadable("assignment"))?;
     if assignment.user_data.is_some_and(|data| !data.is_empty()) {
@@ -302,6 +320,7 @@ fn read_member(
              built-in assignor, or stop all members first"
         ));
     }
+
     let topics = assignment
         .assigned_partitions
         .iter()

@@ -129,6 +129,7 @@ impl ConsumerGroup {
             member_epoch,
             ..
         } = request;
+
         if *member_epoch != JOIN_EPOCH {
             let member = self.sender(member_id, instance_id.as_ref())?;
             let Progress {
@@ -147,6 +148,7 @@ impl ConsumerGroup {
             check_member_epoch(*member_epoch, *epoch, *previous_epoch, owns_only_assigned)?;
             return Ok(Sender::Known(member));
         }
+
         match (self.joiner(member_id, instance_id.as_ref())?, instance_id) {
             // A classic member cannot say that it is away.
             (Sender::Successor(_, former), Some(instance_id))
@@ -224,6 +226,7 @@ fn updated_profile(member: Option<&Member>, request: &Heartbeat) -> Profile {
     let known = member
         .map(|member| member.profile.clone())
         .unwrap_or_default();
+
     // A join says everything: nothing is left of what an earlier process asked for.
     let mut profile = match request.member_epoch {
         JOIN_EPOCH => Profile {
@@ -294,11 +297,13 @@ fn check_request(request: &Heartbeat, cluster: &Cluster) -> Result<(), Failure> 
             "the owned partitions must be an empty list",
         ),
     ];
+
     if let Some((_, problem)) = problems.into_iter().find(|(holds, _)| *holds) {
         return Err(Failure::InvalidRequest(format!(
             "invalid heartbeat with member epoch {epoch}: {problem}"
         )));
     }
+
     let Some(name) = &request.assignor else {
         return Ok(());
     };
@@ -306,6 +311,7 @@ fn check_request(request: &Heartbeat, cluster: &Cluster) -> Result<(), Failure> 
         .into_iter()
         .map(Assignor::name)
         .collect();
+
     if offered.contains(&name.as_str()) {
         Ok(())
     } else {

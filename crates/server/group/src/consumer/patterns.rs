@@ -103,6 +103,7 @@ impl PatternSearch {
                     }
                 }
             }
+
             self.result
                 .matches
                 .extend(self.patterns.pop_front().map(|pattern| (pattern, matches)));
@@ -134,6 +135,7 @@ impl ConsumerGroup {
         if (own.is_none() && self.matches.is_empty()) || is_within(running_since, SEARCH_TIMEOUT) {
             return;
         }
+
         let refresh = turn
             .cluster
             .config()
@@ -157,6 +159,7 @@ impl ConsumerGroup {
             matches: Vec::new(),
             filter: filter.cloned(),
         };
+
         let patterns = self.index.patterns.keys().cloned().chain(own).collect();
         let search = PatternSearch {
             cluster: turn.cluster.clone(),
@@ -184,11 +187,13 @@ impl ConsumerGroup {
                 has_changed = true;
             }
         }
+
         if has_changed {
             turn.out
                 .records
                 .push(self.group_record(self.next_epoch(), self.metadata_hash));
         }
+
         // The log may refuse a change. So only a search that finds none confirms what is stored.
         let confirmed_at = Some(result.names_version).filter(|_| !has_changed);
         self.searches = Searches {
@@ -196,6 +201,7 @@ impl ConsumerGroup {
             finished_at: Some(turn.now.instant),
             confirmed_at,
         };
+
         let searched: BTreeSet<&Text> = result
             .matches
             .iter()

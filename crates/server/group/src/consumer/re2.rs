@@ -59,6 +59,7 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, Error> {
             .size_limit(MAX_COMPILED_BYTES)
             .build()
     };
+
     // Names of topics are ASCII, and classes of ASCII are much smaller. But `\pL` needs Unicode.
     let built = match build(false) {
         Err(regex::Error::Syntax(_)) => build(true),
@@ -83,6 +84,7 @@ fn translate(pattern: &str) -> Result<String, Error> {
             rest = after;
             continue;
         }
+
         match first {
             '\\' => out += take_escape(&mut rest)?,
             '[' => translate_class(&mut rest, &mut out)?,
@@ -134,6 +136,7 @@ fn take_repetition<'a>(rest: &mut &'a str) -> Result<&'a str, Error> {
     let counts = rest
         .get(..length)
         .and_then(|text| text.strip_prefix('{')?.strip_suffix('}'));
+
     match counts
         .filter(|counts| counts.starts_with(|c| c != ',') && counts.matches(',').count() <= 1)
     {
@@ -180,11 +183,13 @@ fn translate_class_item(rest: &mut &str, out: &mut String) -> Result<bool, Error
             return Ok(false);
         }
     }
+
     if first == '\\' {
         let is_class = rest[1..].starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P']);
         out.push_str(take_escape(rest)?);
         return Ok(!is_class);
     }
+
     out.push_str(&regex::escape(take(rest, first.len_utf8())));
     Ok(true)
 }

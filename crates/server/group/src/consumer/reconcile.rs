@@ -37,6 +37,7 @@ impl ConsumerGroup {
         if matches!(before, Cow::Owned(_)) && after.is_none() {
             after = Some(before.clone().into_owned());
         }
+
         if let Some(after) = &after {
             turn.out
                 .records
@@ -60,6 +61,7 @@ impl ConsumerGroup {
         if !matches!(update.sender, Sender::Known(member) if member.profile == *update.profile) {
             records.push(self.profile_record(update.member_id, Some(update.profile)));
         }
+
         if let Some(pattern) =
             before.and_then(|member| member.profile.subscription.pattern.as_ref())
             && update.profile.subscription.pattern.as_ref() != Some(pattern)
@@ -68,6 +70,7 @@ impl ConsumerGroup {
         {
             records.push(self.matches_tombstone(pattern));
         }
+
         match update.sender {
             Sender::New => Cow::Owned(Progress::default()),
             Sender::Known(member) if member.progress.epoch != STATIC_LEAVE_EPOCH => {
@@ -103,6 +106,7 @@ impl ConsumerGroup {
         if (is_revoking || is_done) && !update.changes_subscription() {
             return None;
         }
+
         // The target may be older than the subscription.
         let is_wanted = |partition: &TopicPartition| {
             self.subscribes(cluster, &update.profile.subscription, partition.0)
@@ -117,6 +121,7 @@ impl ConsumerGroup {
         if is_revoking {
             revoking.extend(&before.revoking);
         }
+
         let (epoch, state) = if owns_any(&revoking) {
             (before.epoch, MemberState::Unrevoked)
         } else {
@@ -135,6 +140,7 @@ impl ConsumerGroup {
             }
             (target.epoch, state)
         };
+
         let is_same = (epoch, state, &assigned, &revoking)
             == (
                 before.epoch,

@@ -219,6 +219,7 @@ impl ConsumerGroup {
         let Some(target) = target else {
             return tombstone(&key);
         };
+
         let topics = by_topic(target.iter().copied()).into_iter();
         let topics = topics.map(|(topic_id, partitions)| TargetTopic {
             topic_id: topic_id.0,
@@ -315,6 +316,7 @@ impl ConsumerGroup {
                 group_id: self.key(),
             }));
         }
+
         records.push(tombstone(&GroupKey {
             group_id: self.key(),
         }));
@@ -429,6 +431,7 @@ fn read_progress(value: &ProgressValue) -> Progress {
         }
         held
     };
+
     let assigned = held(&value.assigned_partitions);
     let revoking = held(&value.partitions_pending_revocation);
     let state = match value.state {

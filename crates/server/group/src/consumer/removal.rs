@@ -42,6 +42,7 @@ impl ConsumerGroup {
                 .iter()
                 .for_each(|pattern| patterns.add(pattern));
         }
+
         let unused = patterns
             .keys()
             .filter(|pattern| patterns.get(*pattern) == self.index.patterns.get(*pattern));

@@ -77,6 +77,7 @@ impl ConsumerGroup {
             Some(before) => before.subscription.topics != after.subscription.topics,
             None => !after.subscription.topics.is_empty(),
         };
+
         // The epoch rises anyway once a new pattern is matched.
         let awaits_matches = || {
             after
@@ -85,6 +86,7 @@ impl ConsumerGroup {
                 .as_ref()
                 .is_some_and(|it| !self.matches.contains_key(it))
         };
+
         let changes_assignor =
             || self.assignor(turn.cluster, Some(update)) != self.assignor(turn.cluster, None);
         (update.changes_subscription() && (changes_topics() || !awaits_matches()))
@@ -110,17 +112,20 @@ impl ConsumerGroup {
             .cluster
             .settings(&self.id)
             .consumer_assignment_interval_ms;
+
         if self.target.is_due(epoch, turn.now.unix_ms, interval) {
             return MemberTarget {
                 epoch,
                 assignment: Cow::Owned(self.write_target(turn, update, epoch)),
             };
         }
+
         if has_changed {
             turn.out
                 .records
                 .push(self.group_record(epoch, self.metadata_hash));
         }
+
         let assignment = self
             .target
             .members

@@ -107,6 +107,7 @@ impl World {
                     .as_millis() as u64,
             )
         };
+
         while let Some(due) = due(self).filter(|due| *due <= end) {
             self.ms = self.ms.max(due);
             let now = self.now();

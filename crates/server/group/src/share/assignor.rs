@@ -32,6 +32,7 @@ pub(super) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec
         spread(members, &everyone, partitions, &mut assigned);
         return assigned;
     }
+
     for (topic, partitions) in assignable {
         let subscribers: Vec<_> = (0..members.len())
             .filter(|index| members[*index].topics.contains(topic))
@@ -65,6 +66,7 @@ fn spread(
     else {
         return;
     };
+
     if among.is_empty() {
         return;
     }
@@ -73,6 +75,7 @@ fn spread(
     let quota = slots / among.len();
     let mut above_quota = slots % among.len();
     let mut loads = BTreeSet::new();
+
     for &member in among {
         let previous = members[member]
             .previous
@@ -94,9 +97,11 @@ fn spread(
             holders.insert(member);
             load += 1;
         }
+
         // Among equal loads, the member with the fewest other topics comes first.
         loads.insert((load, assigned[member].len(), member));
     }
+
     for ((topic, index), mut holders) in holders {
         while holders.len() < sharing {
             let free = loads.iter().find(|(.., member)| !holders.contains(member));

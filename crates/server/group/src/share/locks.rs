@@ -195,6 +195,7 @@ impl SharePartition {
                 count: 0,
             },
         );
+
         for batch in valid() {
             let count = batch.delivery_count.max(0);
             let state = match batch.state {
@@ -212,6 +213,7 @@ impl SharePartition {
                 Delivery { state, count },
             );
         }
+
         let dead_letters = window
             .iter()
             .filter_map(|(offsets, delivery)| match delivery.state {
@@ -222,6 +224,7 @@ impl SharePartition {
                 }),
                 _ => None,
             });
+
         let dead_letters: Vec<_> = dead_letters.collect();
         let mut partition = Self {
             start: start_offset,

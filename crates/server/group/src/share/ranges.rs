@@ -49,15 +49,18 @@ impl<V: Clone + Eq> RangeMap<V> {
         if start >= end {
             return;
         }
+
         self.split_at(start);
         self.split_at(end);
         while let Some((&covered, _)) = self.runs.range(start..end).next() {
             self.runs.remove(&covered);
         }
+
         if let Some((next_end, _)) = self.runs.get(&end).filter(|(_, next)| *next == value) {
             let next = std::mem::replace(&mut end, *next_end);
             self.runs.remove(&next);
         }
+
         if let Some((previous_start, (previous_end, previous))) =
             self.runs.range(..start).next_back()
             && *previous_end == start

@@ -142,6 +142,7 @@ impl ShareSessions {
         if update.epoch == CLOSE_EPOCH {
             return Ok(SessionPartitions::default());
         }
+
         let mut added: Vec<_> = update
             .named
             .iter()
@@ -151,12 +152,14 @@ impl ShareSessions {
         for id in update.forgotten {
             session.partitions.remove(id);
         }
+
         if session.partitions.len() > update.max_partitions {
             session.partitions.clear();
             // No later request continues it, but its locks are released with its connection.
             session.next_epoch = OPEN_EPOCH;
             return Err(Error::TooManyPartitions(update.max_partitions));
         }
+
         added.retain(|id| session.partitions.contains(id));
         let mut all: Vec<_> = session.partitions.iter().copied().collect();
         let first = session.fetches.checked_rem(all.len()).unwrap_or(0);

@@ -222,6 +222,7 @@ impl StateShard {
             } => {
                 let summary = entry.map(|entry| &entry.summary);
                 entry.map_or(Ok(()), |entry| entry.check_state_epoch(state_epoch))?;
+
                 // A repeated request must not discard what consumers have done since the first one.
                 if start_offset != Offset::NONE
                     || summary.is_none_or(|old| old.state_epoch != state_epoch)
@@ -245,6 +246,7 @@ impl StateShard {
             Operation::Read(leader_epoch) => {
                 let entry = entry.ok_or(Error::Uninitialized)?;
                 entry.check_leader_epoch(leader_epoch)?;
+
                 // Written also for a known epoch: its commit proves that no other coordinator has newer state.
                 out.push(self.update(
                     now,
@@ -264,6 +266,7 @@ impl StateShard {
                 let entry = entry.ok_or(Error::Uninitialized)?;
                 entry.check_leader_epoch(update.leader_epoch)?;
                 let stored = &entry.summary;
+
                 // A leader sends the epoch that it has read, so a higher one is that of deleted state.
                 if update.state_epoch != stored.state_epoch {
                     return Err(Error::FencedStateEpoch {
@@ -271,6 +274,7 @@ impl StateShard {
                         current: stored.state_epoch,
                     });
                 }
+
                 update.complete_count = match update.start_offset.cmp(&stored.start_offset) {
                     std::cmp::Ordering::Less => stored.complete_count,
                     std::cmp::Ordering::Equal => update.complete_count.max(stored.complete_count),
@@ -379,6 +383,7 @@ impl Coordinator for StateShard {
                 entry.updates = entry.updates.saturating_add(1);
             }
         }
+
         self.written_to = position.offset.next();
         Ok(ReplayResult::Applied)
     }
@@ -456,6 +461,7 @@ impl Coordinator for StateShard {
         if self.prune_at.is_none_or(|at| at > now.instant) {
             return out;
         }
+
         let mut cold = self
             .cold
             .take()
@@ -471,6 +477,7 @@ impl Coordinator for StateShard {
             bytes += record.key.len() + record.value.as_ref().map_or(0, |value| value.len());
             out.records.push(record);
         }
+
         if out.records.is_empty() {
             self.prune_at = Some(now.instant + self.config.prune_interval);
             let topics = self.entries.keys().map(|key| key.topic_id).collect_set();

@@ -105,6 +105,7 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
             processes: Vec::new(),
         }));
     }
+
     for (member, participant) in members.iter().enumerate() {
         let target = participant.target;
         let assigned = &participant.current.assigned;
@@ -115,11 +116,13 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
             .keys()
             .chain(assigned.keys())
             .chain(reported.into_iter().flat_map(BTreeMap::keys));
+
         for id in ids.filter(|id| layout.contains(id)) {
             let claims = &mut tasks[first_index[&id.subtopology] + id.partition as usize].claims;
             if claims.last().is_some_and(|claim| claim.member == member) {
                 continue;
             }
+
             let reason = match (target.get(id), assigned.get(id)) {
                 (Some(Role::Active), Some(Role::Active)) => Reason::Settled,
                 (Some(Role::Active), _) => Reason::Target,
@@ -128,6 +131,7 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
                 (None, Some(_)) => Reason::Copy,
                 (None, None) => Reason::OnDisk,
             };
+
             let offset = participant
                 .progress
                 .and_then(|progress| progress.offset(id))
@@ -178,6 +182,7 @@ impl Assignor<'_> {
                 ));
             }
         }
+
         claims.cold_sort_by(|a, b| a.0.cmp(&b.0));
         claims
             .into_iter()
@@ -194,10 +199,12 @@ impl Assignor<'_> {
                 .filter(|role| **role == Role::Active)
                 .count()
         };
+
         let has_room: Vec<bool> = members
             .iter()
             .map(|member| quota.is_below_share(active_count(member)))
             .collect();
+
         // A member gives up first those tasks whose state is with a member that needs more tasks.
         let is_wanted = |claim: &Claim| claim.reason > Reason::Target && has_room[claim.member];
         let wanted: Vec<bool> = self
@@ -211,6 +218,7 @@ impl Assignor<'_> {
                 self.give(task, claim.member, Role::Active);
             }
         }
+
         // The members of a process share the state on its disk.
         for &(task, claim) in &claims {
             let member = self
@@ -221,6 +229,7 @@ impl Assignor<'_> {
                 self.give(task, member, Role::Active);
             }
         }
+
         for task in 0..self.tasks.len() {
             if self.tasks[task].processes.is_empty() {
                 let process = self.loads.best_process(&[]).expect("there is a member");
@@ -234,6 +243,7 @@ impl Assignor<'_> {
         if replicas == 0 {
             return;
         }
+
         let stateful = self.tasks.iter().filter(|task| task.is_stateful).count();
         let mut quota = Quota::new(self.tasks.len() + stateful * replicas, &self.loads);
         let needs_more = |task: &Task| task.is_stateful && task.processes.len() <= replicas;
@@ -251,6 +261,7 @@ impl Assignor<'_> {
                 self.give(task, claim.member, Role::Standby);
             }
         }
+
         for task in 0..self.tasks.len() {
             while needs_more(&self.tasks[task]) {
                 let Task {

@@ -40,6 +40,7 @@ pub(super) fn partitions(
                 .or_default()
                 .push(task.partition);
         }
+
         let mut topics = Vec::new();
         for (id, partitions) in by_subtopology {
             let inputs = topology

@@ -171,6 +171,7 @@ impl<'a> Sender<'a> {
             )?;
             Some((id, member))
         };
+
         if found.is_none() && stored.members.len() >= max_size {
             return Err(Error::GroupFull { max_size }.into());
         }
@@ -182,6 +183,7 @@ impl<'a> Sender<'a> {
             metadata: updated(stored_metadata.cloned().unwrap_or_default(), request),
             current: found.map_or_else(Cow::default, |(_, member)| Cow::Borrowed(&member.current)),
         };
+
         if request.is_join() && found.is_some() {
             sender.rejoin(stored);
         }
@@ -266,6 +268,7 @@ fn check_tasks(request: &Heartbeat, current: &Assignment, layout: &Layout) -> Re
         Some(_) => return Ok(()),
         None => {}
     }
+
     // A topic can be created again with fewer partitions while a member holds the others.
     let is_held =
         |task: &TaskId| current.assigned.contains_key(task) || current.revoking.contains_key(task);
@@ -310,6 +313,7 @@ impl Round<'_> {
             ref metadata,
             ..
         } = self.sender;
+
         if id != stored_id {
             self.writer.remove_member(stored_id);
             self.writer.member(id, metadata);
@@ -343,6 +347,7 @@ impl Round<'_> {
             },
             ..self.stored.metadata
         };
+
         if has_changed || metadata != self.stored.metadata {
             metadata.epoch = metadata.epoch.saturating_add(1);
             self.writer.group(&metadata);
@@ -373,6 +378,7 @@ impl Round<'_> {
                 format!("Assignment delayed due to the configured {delay}."),
             );
         }
+
         let known = self
             .soft
             .refined
@@ -385,6 +391,7 @@ impl Round<'_> {
         }) {
             return target.epoch;
         }
+
         let members = self.participants();
         let refined = refiner::refine(&members, self.layout, self.warmups(), known);
         let is_new_step = match known {
@@ -395,6 +402,7 @@ impl Round<'_> {
                     && current.assigned != refined.tasks[*id]
             }),
         };
+
         let mut epoch = target.epoch;
         if is_new_step && !is_behind {
             epoch = metadata.epoch.max(epoch).saturating_add(1);
@@ -404,6 +412,7 @@ impl Round<'_> {
             });
             self.writer.target_epoch(epoch, target.computed_ms);
         }
+
         // A step without an epoch of its own serves only this heartbeat: members that are stable would not take it.
         self.soft.refined = Some((
             if is_new_step && is_behind {
@@ -426,6 +435,7 @@ impl Round<'_> {
             }
             member.target = target;
         }
+
         let previous = self
             .soft
             .refined
@@ -437,6 +447,7 @@ impl Round<'_> {
             self.warmups(),
             previous.map(|(_, step)| step),
         );
+
         // A static member that returns with a stale topology has inherited a target.
         for (id, target) in &self.stored.target.members {
             let id = if id == self.sender.stored_id {
@@ -448,6 +459,7 @@ impl Round<'_> {
                 changed.push((id.clone(), &NO_TASKS));
             }
         }
+
         for (id, target) in changed {
             self.writer.target(&id, target);
         }
@@ -464,6 +476,7 @@ impl Round<'_> {
             ref current,
             ..
         } = self.sender;
+
         let others = self
             .stored
             .members
@@ -545,6 +558,7 @@ impl Round<'_> {
             topology,
             ..
         } = self;
+
         let current = next.unwrap_or(&sender.current);
         let before = stored
             .members
@@ -552,6 +566,7 @@ impl Round<'_> {
             .map_or(&NO_TASKS, |member| &member.current.assigned);
         let have_tasks_changed = next.is_some_and(|next| next.assigned != *before);
         let endpoint = sender.metadata.endpoint.as_ref();
+
         if endpoint
             != sender
                 .stored_metadata
@@ -560,6 +575,7 @@ impl Round<'_> {
         {
             soft.endpoints_epoch.bump();
         }
+
         let endpoints_epoch = soft.endpoints_epoch.0;
         let lacks_endpoints = request.endpoints_epoch != endpoints_epoch
             || (request.is_join() && endpoints_epoch != 0);
@@ -576,6 +592,7 @@ impl Round<'_> {
             })
             .collect()
         });
+
         // A member whose epoch or tasks are not the expected ones may have missed a response.
         let lacks_tasks = have_tasks_changed
             || request.member_epoch != sender.current.epoch
@@ -606,17 +623,20 @@ impl Round<'_> {
             );
             self.status(StatusCode::StaleTopology, detail);
         }
+
         if let Some(Status { code, detail }) = &self.layout.problem {
             self.status(
                 *code,
                 format!("{detail}{}", self.soft.creation.explanation(self.layout)),
             );
         }
+
         if self.request.shutdown_application {
             self.soft
                 .shutdown_requested_by
                 .get_or_insert_with(|| self.sender.id.detached());
         }
+
         if let Some(member_id) = &self.soft.shutdown_requested_by {
             let detail = format!(
                 "Streams group member {:.255} encountered a fatal error and requested a shutdown for the entire \
@@ -625,6 +645,7 @@ impl Round<'_> {
             );
             self.status(StatusCode::ShutdownApplication, detail);
         }
+
         let required = standbys.rack_aware_tags.iter().map(String::as_str);
         let missing: Vec<&str> = required
             .filter(|tag| !self.sender.metadata.tags.contains_key(*tag))

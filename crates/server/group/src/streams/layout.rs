@@ -199,6 +199,7 @@ pub(super) fn repartition_counts(
             .chain(known)
             .max()
     };
+
     let first_round = (0..order.len()).filter(|at| largest_input(order[*at].1, &counts).is_some());
     let mut queue: BinaryHeap<Reverse<(usize, usize)>> =
         first_round.map(|at| Reverse((0, at))).collect();
@@ -210,6 +211,7 @@ pub(super) fn repartition_counts(
         let Some(count) = largest_input(order[at].1, &counts) else {
             continue;
         };
+
         for sink in &order[at].1.repartition_sink_topics {
             if counts.contains_key(sink) {
                 continue;
@@ -225,6 +227,7 @@ pub(super) fn repartition_counts(
                 .extend(readers.map(|reader| Reverse((round + usize::from(reader <= at), reader))));
         }
     }
+
     let read = order
         .iter()
         .flat_map(|(_, subtopology)| subtopology.repartition_source_topics.keys());
@@ -234,6 +237,7 @@ pub(super) fn repartition_counts(
     if open.is_empty() {
         return Ok(counts);
     }
+
     Err(format!(
         "the partitions of repartition topics {} cannot be derived, because nothing writes them or they form a loop \
          without a source topic; give them a number of partitions",
@@ -299,6 +303,7 @@ impl Counts<'_> {
                         counts.join(", ")
                     )));
                 }
+
                 let deciding = if given.is_empty() { &flexible } else { &given };
                 let count = deciding
                     .iter()

@@ -56,6 +56,7 @@ impl<'a> Loads<'a> {
         };
         let mut processes = BTreeMap::new();
         let mut zones = BTreeMap::new();
+
         for (member, participant) in members.iter().enumerate() {
             let metadata = participant.metadata;
             let process = *processes.entry(&metadata.process_id).or_insert_with(|| {
@@ -80,12 +81,14 @@ impl<'a> Loads<'a> {
             loads.processes[process].members.insert((0, member));
             loads.member_processes.push(process);
         }
+
         for process in 0..loads.processes.len() {
             let rank = loads.rank(process);
             loads.zones[loads.processes[process].zone]
                 .processes
                 .insert(rank);
         }
+
         loads.firsts = loads
             .zones
             .iter()

@@ -150,6 +150,7 @@ impl Assignment {
                 );
             }
         }
+
         let active_since = self.active_since.clone();
         Self {
             state: MemberState::Unrevoked,

@@ -133,12 +133,14 @@ impl Writer<'_> {
             STANDBY_REPLICAS,
             metadata.standbys.replicas.to_string(),
         )];
+
         if !metadata.standbys.rack_aware_tags.is_empty() {
             configs.push(config(
                 RACK_AWARE_TAGS,
                 metadata.standbys.rack_aware_tags.join(","),
             ));
         }
+
         let value = GroupValue {
             epoch: metadata.epoch,
             metadata_hash: metadata.metadata_hash,
@@ -175,6 +177,7 @@ impl Writer<'_> {
             tags,
             ..
         } = metadata.clone();
+
         let value = MemberValue {
             instance_id: instance_id.map(|id| id.0),
             rack_id,
@@ -222,6 +225,7 @@ impl Writer<'_> {
                 })
                 .collect()
         };
+
         let value = TargetValue {
             active_tasks: list(Role::Active),
             standby_tasks: list(Role::Standby),
@@ -250,6 +254,7 @@ impl Writer<'_> {
                         .copied()
                         .unwrap_or(current.epoch)
                 };
+
                 let assignment_epochs = match role {
                     Role::Active => Some(partitions.iter().map(since).collect()),
                     Role::Standby | Role::Warmup => {
@@ -264,6 +269,7 @@ impl Writer<'_> {
             };
             by_subtopology(tasks, role).into_iter().map(entry).collect()
         };
+
         let value = CurrentValue {
             member_epoch: current.epoch,
             previous_member_epoch: current.previous_epoch,
@@ -411,6 +417,7 @@ fn read_current(value: &CurrentValue) -> Assignment {
             );
         }
     }
+
     Assignment {
         epoch: value.member_epoch,
         previous_epoch: value.previous_member_epoch,

@@ -81,6 +81,7 @@ pub(super) fn refine(
     };
     let refiner = Refiner { members, limits };
     let mut delays = Vec::new();
+
     for (successor, member) in members.iter().enumerate() {
         for (task, _) in member
             .target
@@ -101,6 +102,7 @@ pub(super) fn refine(
             }
         }
     }
+
     // Warm-ups that are under way keep their places.
     delays.cold_sort_by_key(|delay| {
         (
@@ -111,6 +113,7 @@ pub(super) fn refine(
             delay.task,
         )
     });
+
     for (position, delay) in delays.iter().enumerate() {
         refiner.hold_back(delay, position < limits.replicas, &mut tasks);
         waiting
@@ -118,6 +121,7 @@ pub(super) fn refine(
             .or_default()
             .push(delay.task.clone());
     }
+
     Refined {
         tasks: members
             .iter()
@@ -144,17 +148,20 @@ fn copies<'a>(
         });
         all.extend(moving.map(|(task, _)| (task, Copies::default())));
     }
+
     for (index, member) in members.iter().enumerate() {
         let mut note =
             |task: &TaskId, change: &dyn Fn(&mut Copies)| all.get_mut(task).map_or((), change);
         for (task, role) in &member.current.assigned {
             note(task, &|copies| copies.holders.push((index, *role)));
         }
+
         for (task, role) in &member.current.revoking {
             note(task, &|copies| {
                 copies.is_being_revoked |= *role == Role::Active
             });
         }
+
         for (task, _) in member
             .target
             .iter()
@@ -162,6 +169,7 @@ fn copies<'a>(
         {
             note(task, &|copies| copies.target_standbys.push(index));
         }
+
         let before = previous
             .and_then(|previous| previous.tasks.get(member.id))
             .into_iter()
@@ -169,6 +177,7 @@ fn copies<'a>(
         for (task, _) in before.filter(|(_, role)| **role == Role::Active) {
             note(task, &|copies| copies.previous_owner = Some(index));
         }
+
         let Some(progress) = member.progress else {
             continue;
         };
@@ -207,6 +216,7 @@ impl Refiner<'_> {
                 .find(|(_, held)| *held == role)
                 .map(|(holder, _)| *holder)
         };
+
         let has_state = |member: &usize| copies.holders.iter().any(|(holder, _)| holder == member);
         let standby = || {
             let is_on_its_way =
@@ -227,6 +237,7 @@ impl Refiner<'_> {
         let Some(progress) = self.members[successor].progress else {
             return true;
         };
+
         let siblings = copies
             .holders
             .iter()
@@ -255,6 +266,7 @@ impl Refiner<'_> {
         } else if self.has_copy_in_process(copies, successor) {
             tasks[successor].insert(task.clone(), Role::Standby);
         }
+
         // The owner's process cannot have a standby task too. One that is there today stays in its place.
         if let Some(displaced) = copies
             .target_standbys

@@ -49,6 +49,7 @@ impl Report {
             });
             known.collect_map()
         };
+
         if request.is_join() {
             *self = Self::default();
         }

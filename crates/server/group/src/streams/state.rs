@@ -104,6 +104,7 @@ impl Stored {
                 None => drop(self.holders.insert(key(), [id.clone()].into())),
             }
         }
+
         if let Some(instance_id) = &member.metadata.instance_id {
             self.instances.insert((instance_id.clone(), id.clone()));
         }
@@ -124,6 +125,7 @@ impl Stored {
                 self.holders.remove(task);
             }
         }
+
         if let Some(instance_id) = &member.metadata.instance_id {
             self.instances.remove(&(instance_id.clone(), id.clone()));
         }

@@ -34,6 +34,7 @@ fn topology_record(text: &str) -> StreamsGroupTopologyValue {
             ..Default::default()
         }
     };
+
     let subtopology = |(id, text): (usize, &str)| {
         let mut part = value::Subtopology {
             subtopology_id: id.to_string().into(),
@@ -229,6 +230,7 @@ impl World {
                     .collect(),
             )
         };
+
         let is_join = client.epoch == 0;
         Heartbeat {
             group_id: GROUP.into(),

@@ -102,6 +102,7 @@ impl Topology {
             .collect_map();
         let mut readers = BTreeMap::<Text, Vec<Text>>::new();
         let mut required_topics = BTreeSet::new();
+
         for (id, subtopology) in &subtopologies {
             for topic in subtopology.inputs() {
                 readers.entry(topic.clone()).or_default().push(id.clone());
@@ -113,6 +114,7 @@ impl Topology {
                     .cloned(),
             );
         }
+
         Self {
             record,
             subtopologies,
@@ -218,6 +220,7 @@ fn check(record: &StreamsGroupTopologyValue) -> Result<(), String> {
             record.epoch
         ));
     }
+
     let parts = record.subtopologies.len();
     let entries = record.subtopologies.iter().map(entries).sum::<usize>();
     if parts > MAX_SUBTOPOLOGIES || entries > MAX_ENTRIES {
@@ -226,6 +229,7 @@ fn check(record: &StreamsGroupTopologyValue) -> Result<(), String> {
              {MAX_SUBTOPOLOGIES} with {MAX_ENTRIES}; split the application"
         ));
     }
+
     let mut ids = BTreeSet::new();
     for part in &record.subtopologies {
         let id = &part.subtopology_id;
@@ -259,6 +263,7 @@ fn check_subtopology(part: &value::Subtopology) -> Result<(), String> {
     if part.source_topics.is_empty() && part.repartition_source_topics.is_empty() {
         return Err(format!("subtopology `{id}` has no source topic"));
     }
+
     if let Some(topic) = part
         .state_changelog_topics
         .iter()
@@ -269,6 +274,7 @@ fn check_subtopology(part: &value::Subtopology) -> Result<(), String> {
             topic.name, topic.partitions
         ));
     }
+
     let is_possible = |count| usize::try_from(count).is_ok_and(|count: usize| count <= MAX_TASKS);
     if let Some(topic) = part
         .repartition_source_topics
@@ -280,6 +286,7 @@ fn check_subtopology(part: &value::Subtopology) -> Result<(), String> {
             topic.name, topic.partitions
         ));
     }
+
     let mut copartitioned = part
         .copartition_groups
         .iter()

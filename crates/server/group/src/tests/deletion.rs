@@ -33,6 +33,7 @@ fn offsets_are_deleted_where_nobody_reads() {
          5 delete-offsets d t-1 u-0 -> d: done t-1=GROUP_SUBSCRIBED_TO_TOPIC u-0
          6 fetch f -> f: at t-1@6",
     );
+
     // Members whose metadata the broker cannot read: consumers may read anything, others are left alone.
     play(
         "0 commit c t-0@5 -> c: done t-0

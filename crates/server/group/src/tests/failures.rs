@@ -33,6 +33,7 @@ fn a_replacement_that_is_not_written_leaves_the_old_member() {
          6 join a3 static=i v9 -> a3: i#3 gen 1 range leader i#3 skip of i#3@i
          7 hb a i#1 1 static=i -> a: FENCED_INSTANCE_ID",
     );
+
     // The old member has been put back, and has to be heard from as before.
     play(
         "0 join a static=i client=i -> a: i#1 gen 1 range leader i#1 of i#1@i

@@ -93,6 +93,7 @@ fn members_vote_for_a_protocol_that_all_support() {
          20 wait -> a: c#1 gen 1 y leader c#1 of c#1 c#2 c#3 c#4 | b: c#2 gen 1 y leader c#1 \
                   | c: c#3 gen 1 y leader c#1 | d: c#4 gen 1 y leader c#1",
     );
+
     // Of equals the leader's choice; a name that is sent twice counts once.
     play(
         "0 config delay=10

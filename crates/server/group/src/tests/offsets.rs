@@ -62,6 +62,7 @@ fn only_members_commit_for_a_group_that_has_members() {
          5 commit c t-0@7 member=c#1 gen=1 -> c: ILLEGAL_GENERATION
          6 fetch f t-0 -> f: at t-0@6",
     );
+
     // An empty group belongs to whoever commits without a generation.
     member(
         "1 leave l c#1 -> l: left c#1

@@ -236,6 +236,7 @@ impl Player {
                 }
             }
         }
+
         self.labels.clear();
         let now = self.now();
         let outcome = self.driver.loaded(&mut self.log, now);
@@ -557,6 +558,7 @@ impl<'a> Arguments<'a> {
                 .map(|epoch| LeaderEpoch(epoch.parse().expect("an epoch"))),
             metadata: self.option("meta").map(Text::from),
         };
+
         let topic = |(name, partitions): (&str, Vec<(i32, i64)>)| CommitTopic {
             name: name.into(),
             id: self.topic_id(),
@@ -642,6 +644,7 @@ fn show_reply(reply: &Reply) -> String {
             if joined.skip_assignment {
                 text += " skip";
             }
+
             if !joined.members.is_empty() {
                 let members = joined
                     .members
@@ -721,6 +724,7 @@ fn show_reply(reply: &Reply) -> String {
                 let assignment = show_bytes(&member.assignment);
                 format!("{}{instance_id}({metadata},{assignment})", member.member_id)
             });
+
             let text = format!(
                 "{} '{}' '{}' {}",
                 group.state,

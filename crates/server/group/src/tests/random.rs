@@ -316,6 +316,7 @@ fn persistent(shard: &Shard) -> BTreeMap<String, Persistent> {
                 (committed.value.offset.0, open),
             )
         });
+
         let open = group
             .offsets
             .keys()
@@ -381,6 +382,7 @@ fn compacted(log: &MemoryLog) -> Vec<(Offset, &Entry)> {
             Entry::Record(..) => {}
         }
     }
+
     let mut newer = BTreeSet::new();
     let stays = |(offset, entry): &(Offset, &Entry)| match entry {
         Entry::Record(_, record) if *offset < stable_end => {
@@ -406,6 +408,7 @@ fn check_replay(player: &Player, replayed: &Shard, refused: bool) -> Result<(), 
         let replayed = replayed.remove(&group_id).unwrap_or(nothing);
         prop_assert_eq!(&live.offsets, &replayed.offsets);
         prop_assert_eq!(&live.open, &replayed.open);
+
         // A group that became empty while the log refused is known to be empty only here.
         let hidden = refused
             && live
@@ -416,6 +419,7 @@ fn check_replay(player: &Player, replayed: &Shard, refused: bool) -> Result<(), 
             prop_assert_eq!(live.group, replayed.group);
         }
     }
+
     for (group_id, rest) in replayed {
         prop_assert!(
             rest.offsets.is_empty() && rest.open.is_empty() && rest.group.is_none(),
@@ -520,6 +524,7 @@ fn ends_a_transaction_the_same_way_live_and_replayed() {
         run.act(&act);
         check_replay(&run.player, &replayed(all(&run.player.log)), false).unwrap();
     }
+
     assert!(matches!(
         run.player.log.entries.last(),
         Some(Entry::End(_, EndOfTransaction::Commit))

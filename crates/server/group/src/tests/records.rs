@@ -233,6 +233,7 @@ fn what_is_not_ours_or_not_readable_is_reported_and_changes_nothing() {
         };
         shard.replay(Position::at(Offset(0)), &record)
     };
+
     for record_type in (3..=30).chain([-1, i16::MAX]) {
         let key = [record_type.to_be_bytes().as_slice(), b"\0\x01g"].concat();
         assert_eq!(
@@ -240,6 +241,7 @@ fn what_is_not_ours_or_not_readable_is_reported_and_changes_nothing() {
             ReplayResult::Unknown { record_type }
         );
     }
+
     let offset_key: &[u8] = b"\0\x01\0\x01g\0\x01t\0\0\0\x02";
     for (key, value) in [
         (b"".as_slice(), b"".as_slice()),
@@ -271,6 +273,7 @@ fn odd_group_records_are_replayed() {
             ..value.members[0].clone()
         });
         change(&mut value);
+
         let mut shard = Shard::new(GroupConfig::default());
         let record = records::group_metadata(&GroupId::from("g"), &value);
         assert_eq!(

@@ -164,6 +164,7 @@ fn a_broker_that_was_away_listens_before_it_judges() {
          31001 hb a c#1 2 -> a: REBALANCE_IN_PROGRESS
          31002 hb b c#2 2 -> b: UNKNOWN_MEMBER_ID",
     );
+
     // Waking up a little late is no absence.
     pair(
         "1 sync a c#1 2 c#1:x,c#2:y -> a: synced x
@@ -183,6 +184,7 @@ fn leaving_is_answered_member_by_member() {
          4 leave l c#1 group=other -> l: left c#1=UNKNOWN_MEMBER_ID
          4 leave l c#1 group= -> l: INVALID_GROUP_ID",
     );
+
     // Whoever leaves need not wait for anything any more.
     pair(
         "1 sync b c#2 2

@@ -62,12 +62,14 @@ pub fn register_broker(
         let expected = cluster_id.to_owned();
         return Err(Error::InconsistentClusterId { sent, expected });
     }
+
     let existing = image.broker(request.id);
     let same_incarnation =
         existing.filter(|broker| broker.incarnation_id == request.incarnation_id);
     if existing.is_some() && same_incarnation.is_none() && session_is_valid {
         return Err(Error::DuplicateBroker(request.id));
     }
+
     check_directories(image, request)?;
     check_features(image, request)?;
     let mut registration = BrokerRegistration {
@@ -82,6 +84,7 @@ pub fn register_broker(
         directories: request.directories.clone(),
         cordoned_directories: None,
     };
+
     let mut records = Vec::new();
     match same_incarnation {
         Some(current) => {
@@ -97,6 +100,7 @@ pub fn register_broker(
             records = partitions_without(image, request.id, !clean);
         }
     }
+
     records.push(registration.to_record().into());
     Ok(Decision {
         records,
@@ -111,6 +115,7 @@ fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<
     if request.directories.is_empty() {
         return refuse("the broker has no log directory".to_owned());
     }
+
     if let Some(reserved) = request
         .directories
         .iter()
@@ -118,6 +123,7 @@ fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<
     {
         return refuse(format!("log directory id {} is reserved", reserved.0));
     }
+
     if let Some(directory) = repeated(&request.directories).first() {
         return refuse(format!("log directory {} is named twice", directory.0));
     }
@@ -145,6 +151,7 @@ fn check_features(image: &MetadataImage, request: &RegisterBroker) -> Result<(),
         );
         return Err(Error::InvalidRegistration(text));
     }
+
     for (name, level) in image.features() {
         let range = request
             .features
@@ -200,6 +207,7 @@ pub fn heartbeat(
         is_fenced: broker.fenced,
         should_shut_down: false,
     };
+
     if broker.fenced {
         if beat.want_shutdown {
             reply.should_shut_down = true;
@@ -212,6 +220,7 @@ pub fn heartbeat(
         }
         return Ok(Decision::reply(reply));
     }
+
     if beat.want_shutdown {
         if broker.in_controlled_shutdown {
             reply.should_shut_down = !leads_anything(image, broker.id);
@@ -223,6 +232,7 @@ pub fn heartbeat(
         reply.should_shut_down = !leads_anything(&after, broker.id);
         return Ok(Decision { records, reply });
     }
+
     if beat.want_fence {
         reply.is_fenced = true;
         return Ok(Decision {
@@ -371,6 +381,7 @@ fn unfence(image: &MetadataImage, broker: &BrokerRegistration) -> Vec<Record> {
     };
     let acceptable = |id| id == broker.id || image.is_active(id);
     let mut records = vec![Record::from(change_record)];
+
     for topic in image.topics.values() {
         for (&index, partition) in &topic.partitions {
             if partition.leader.is_some() || !partition.replicas.contains(&broker.id) {
@@ -412,6 +423,7 @@ pub(super) fn partitions_without_if(
             if !counts || !concerns(partition) {
                 continue;
             }
+
             let election = image
                 .unclean_leader_election(&topic.name)
                 .then_some(ElectionType::Unclean);

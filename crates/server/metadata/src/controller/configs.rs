@@ -58,6 +58,7 @@ pub fn incremental_alter_configs(
                 "`{key}` of {resource} is named more than once"
             )));
         }
+
         for ConfigAlteration { key, operation } in alterations {
             let old = current.get(key);
             match operation {
@@ -71,6 +72,7 @@ pub fn incremental_alter_configs(
                 }
             };
         }
+
         let touched = alterations.iter().map(|alteration| &alteration.key);
         decide(image, resource, &current, &next, touched, schema)
     })
@@ -143,6 +145,7 @@ fn alter_each<T>(
             .reply
             .push(records.map(|records| decision.records.extend(records)));
     }
+
     clear_eligible_leader_replicas(image, &mut decision.records);
     if validate_only {
         decision.records.clear();
@@ -168,6 +171,7 @@ fn decide<'a>(
             reason,
         });
     }
+
     check_existence(image, resource)?;
     // A broker is told even of what stays the same, because a file that the value names may be new (KAFKA-14136).
     let always = resource.resource_type == ConfigResourceType::Broker;
@@ -179,6 +183,7 @@ fn decide<'a>(
             told.insert(key);
         }
     }
+
     let dropped = current
         .keys()
         .filter(|key| !next.contains_key(*key) && !told.contains(key));
@@ -220,6 +225,7 @@ fn check_min_in_sync_replicas(
     if !is_broker || !image.elr_enabled() {
         return Ok(());
     }
+
     let before = current.get(MIN_IN_SYNC_REPLICAS);
     let after = next.get(MIN_IN_SYNC_REPLICAS);
     let reason = match (before, after) {
@@ -251,6 +257,7 @@ fn clear_eligible_leader_replicas(image: &MetadataImage, records: &mut Vec<Recor
         }
         _ => None,
     };
+
     let names: Vec<Text> = records.iter().filter_map(clears).collect();
     records.extend(
         names

@@ -68,6 +68,7 @@ fn assign(
         topic: topic_id,
         index,
     })?;
+
     if !partition.replicas.contains(&broker) {
         return Err(Error::NotReplica {
             broker,
@@ -75,6 +76,7 @@ fn assign(
             index,
         });
     }
+
     let is_online = image
         .broker(broker)
         .is_some_and(|broker| broker.has_online(directory));
@@ -111,11 +113,13 @@ pub fn fail_directories(
     if failed.is_empty() {
         return Ok(Decision::reply(()));
     }
+
     let mut records = partitions_without_if(image, id, false, |partition| {
         partition
             .directory(id)
             .is_some_and(|directory| failed.contains(&directory))
     });
+
     // A record cannot say that there is none left. Such a broker stops.
     if !online.is_empty() {
         let log_dirs = uuids(&online);

@@ -92,6 +92,7 @@ pub fn update_features(
         }
         records.push(record(&update.name, update.level));
     }
+
     if validate_only {
         records.clear();
     }
@@ -110,6 +111,7 @@ fn one_minimum(image: &MetadataImage) -> Vec<Record> {
             i32::try_from(minimum).unwrap_or(i32::MAX),
         ));
     }
+
     let is_of_broker = |resource: &ConfigResource| {
         resource.resource_type == ConfigResourceType::Broker && !resource.name.is_empty()
     };
@@ -166,6 +168,7 @@ fn check(
     if *level < 0 {
         return refuse(format!("level {level} of feature `{name}` is negative"));
     }
+
     let current = image.feature_level(name);
     match upgrade_type {
         UpgradeType::Upgrade if *level < current => {
@@ -180,12 +183,14 @@ fn check(
         }
         _ => {}
     }
+
     let one_way = [feature::METADATA_VERSION, feature::KRAFT_VERSION].contains(&&**name);
     if one_way && *level < current {
         return refuse(format!(
             "feature `{name}` cannot go back from level {current}"
         ));
     }
+
     match supported(name) {
         Some(range) if *level == 0 || range.contains(*level) => {}
         Some(range) => {
@@ -203,6 +208,7 @@ fn check(
         }
         None => return refuse(format!("feature `{name}` is not known")),
     }
+
     let lacks = |broker: &crate::BrokerRegistration| {
         let range = broker
             .features
@@ -211,6 +217,7 @@ fn check(
             .unwrap_or(VersionRange { min: 0, max: 0 });
         *level != 0 && !range.contains(*level)
     };
+
     match image.brokers().find(|broker| lacks(broker)) {
         Some(broker) => refuse(format!(
             "broker {} does not support level {level} of feature `{name}`; upgrade or unregister it first",

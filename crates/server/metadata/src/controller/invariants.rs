@@ -18,6 +18,7 @@ pub fn breach(before: &MetadataImage, after: &MetadataImage) -> Option<String> {
             topic.name, topic.id
         ));
     }
+
     for change in &changes.brokers {
         if let Change::Updated { before, after } = change
             && before.epoch != after.epoch
@@ -28,6 +29,7 @@ pub fn breach(before: &MetadataImage, after: &MetadataImage) -> Option<String> {
             ));
         }
     }
+
     let wrong = |update: &PartitionUpdate| {
         let wrong =
             wrong_step(update).or_else(|| wrong_state(after, &update.topic, &update.partition));
@@ -36,11 +38,13 @@ pub fn breach(before: &MetadataImage, after: &MetadataImage) -> Option<String> {
     if let Some(wrong) = changes.partitions.iter().find_map(wrong) {
         return Some(wrong);
     }
+
     // A broker that cannot lead any more must have left partitions, also those that did not change.
     let is_lost = |id: NodeId| before.is_active(id) && !after.is_active(id);
     if !after.brokers().any(|broker| is_lost(broker.id)) {
         return None;
     }
+
     after.topics().find_map(|topic| {
         topic.partitions.iter().find_map(|(index, partition)| {
             describe(topic, *index, partition, wrong_member(after, partition)?)
@@ -81,6 +85,7 @@ fn wrong_state(
         leader,
         ..
     } = partition;
+
     if leader.is_some_and(|leader| !isr.contains(&leader)) {
         return Some("the leader is not in sync");
     }
@@ -90,6 +95,7 @@ fn wrong_state(
     if eligible.iter().any(|id| isr.contains(id)) {
         return Some("a replica is in sync and eligible");
     }
+
     let needed = image
         .min_in_sync_replicas(&topic.name)
         .min(partition.replication_factor());
@@ -144,6 +150,7 @@ mod tests {
             partition_epoch: 9,
             ..Default::default()
         };
+
         let topic = TopicRecord {
             name: Text::from("t"),
             topic_id: ID,

@@ -71,8 +71,10 @@ impl PartitionChange<'_> {
         if let Some((assignment, isr)) = self.assignment.completed(&self.isr) {
             (self.assignment, self.isr) = (assignment, isr);
         }
+
         let mut elr = self.eligible_leader_replicas();
         self.elect(&mut record, &mut elr);
+
         // After an unclean election nobody is known to have more than the leader.
         if !self.elr_enabled || record.isr.is_some() {
             elr.clear();
@@ -80,6 +82,7 @@ impl PartitionChange<'_> {
         if elr != self.partition.eligible_leader_replicas {
             record.eligible_leader_replicas = Some(ids(&elr));
         }
+
         // Without eligible leader replicas the last in-sync replica stays in the ISR, to be remembered.
         let may_be_empty = self.elr_enabled;
         if record.isr.is_none()
@@ -88,6 +91,7 @@ impl PartitionChange<'_> {
         {
             record.isr = Some(ids(&self.isr));
         }
+
         self.remember_last_leader(&mut record);
         self.assign(&mut record);
         if self.recovery_state != self.partition.leader_recovery_state {
@@ -108,11 +112,13 @@ impl PartitionChange<'_> {
         record.replicas = unless_same(replicas, &partition.replicas);
         record.adding_replicas = unless_same(adding, &partition.adding_replicas);
         record.removing_replicas = unless_same(removing, &partition.removing_replicas);
+
         let directories: Vec<DirectoryId> =
             replicas.iter().map(|id| self.directory_of(*id)).collect();
         if directories != partition.directories {
             record.directories = Some(uuids(&directories));
         }
+
         // In a new epoch, nobody takes a replica that has left for one that is there.
         if record.leader == NO_LEADER_CHANGE
             && partition.replicas.iter().any(|id| !replicas.contains(id))
@@ -152,6 +158,7 @@ impl PartitionChange<'_> {
         if !self.elr_enabled || self.isr.len() >= needed {
             return Vec::new();
         }
+
         let mut eligible = self.partition.eligible_leader_replicas.clone();
         let dropped = self
             .partition
@@ -159,6 +166,7 @@ impl PartitionChange<'_> {
             .iter()
             .filter(|id| !self.partition.eligible_leader_replicas.contains(id));
         eligible.extend(dropped);
+
         let may_have_lost =
             |id: &NodeId| self.unclean_shutdown == Some(*id) && !planted!(EligibleAfterUncleanStop);
         let replicas = &self.assignment.replicas;
@@ -198,18 +206,21 @@ impl PartitionChange<'_> {
             .into_iter()
             .chain(self.partition.leader)
             .chain(replicas.iter().copied());
+
         if let Some(leader) = candidates.into_iter().find(|&id| clean(id)) {
             return ElectionResult {
                 leader: Some(leader),
                 unclean: false,
             };
         }
+
         if let Some(leader) = self.last_known_leader(elr) {
             return ElectionResult {
                 leader: Some(leader),
                 unclean: true,
             };
         }
+
         if self.election == Some(ElectionType::Unclean) {
             let leader = replicas.iter().copied().find(|&id| self.is_acceptable(id));
             return ElectionResult {
@@ -217,6 +228,7 @@ impl PartitionChange<'_> {
                 unclean: leader.is_some(),
             };
         }
+
         ElectionResult {
             leader: None,
             unclean: false,

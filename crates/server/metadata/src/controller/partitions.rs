@@ -68,6 +68,7 @@ pub fn alter_partition(
                 Err(Error::NewLeaderElected)
             }
         });
+
         let AlterPartition {
             topic_id,
             partition,
@@ -96,12 +97,14 @@ fn alter_one(
     };
     let partition = topic.partition(request.partition).ok_or(unknown)?;
     check_request(image, broker, partition, request)?;
+
     let is_current = (request.leader_epoch, request.partition_epoch)
         == (partition.leader_epoch, partition.partition_epoch);
     debug_assert!(
         is_current,
         "a stale request changes the in-sync replicas: {request:?}, {partition}"
     );
+
     let election = image
         .unclean_leader_election(&topic.name)
         .then_some(ElectionType::Unclean);
@@ -115,6 +118,7 @@ fn alter_one(
     let Some(record) = change.build() else {
         return Ok((Partition::clone(partition), None));
     };
+
     let altered = partition.merge(&record)?;
     Ok((altered, Some(record.into())))
 }
@@ -131,12 +135,14 @@ fn check_request(
     {
         return Err(Error::NotController);
     }
+
     if request.leader_epoch < partition.leader_epoch {
         return Err(Error::FencedLeaderEpoch {
             sent: request.leader_epoch,
             current: partition.leader_epoch,
         });
     }
+
     if partition.leader != Some(broker) {
         return refuse("only the leader may change the in-sync replicas");
     }
@@ -147,6 +153,7 @@ fn check_request(
             current,
         });
     }
+
     for (position, replica) in request.isr.iter().enumerate() {
         let repeated = request.isr[..position]
             .iter()
@@ -155,6 +162,7 @@ fn check_request(
             return refuse("the in-sync replicas are not distinct replicas of the partition");
         }
     }
+
     if !request.isr.iter().any(|replica| replica.broker == broker) {
         return refuse("the in-sync replicas lack the leader");
     }
@@ -166,6 +174,7 @@ fn check_request(
             return refuse("a leader that has recovered cannot go back to recovering");
         }
     }
+
     let directory = |id| partition.directory(id).unwrap_or(DirectoryId::UNASSIGNED);
     let ineligible = |replica: &&InSyncReplica| match image.broker(replica.broker) {
         Some(broker) if broker.is_active() && broker.has_online(directory(replica.broker)) => {
@@ -234,6 +243,7 @@ pub fn elect_leaders(
             result,
         });
     };
+
     match partitions {
         Some(partitions) => partitions
             .iter()
@@ -268,6 +278,7 @@ pub(super) fn elect_leader(
     if !needed {
         return Err(Error::ElectionNotNeeded);
     }
+
     let acceptable = |id| image.is_active(id);
     let change = PartitionChange {
         election: Some(election),

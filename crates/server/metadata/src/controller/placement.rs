@@ -68,6 +68,7 @@ pub(super) fn place(
         let text = format!("cannot make {replication_factor} replicas: no broker is alive");
         return Err(Error::InvalidReplicationFactor(text));
     }
+
     if replication_factor > brokers {
         let there_are = if brokers == 1 {
             "1 broker is".to_owned()
@@ -78,6 +79,7 @@ pub(super) fn place(
             format!("cannot make {replication_factor} replicas: only {there_are} registered");
         return Err(Error::InvalidReplicationFactor(text));
     }
+
     let last_leader = after.and_then(|topic| go_on(&mut racks, topic));
     // A leader must be alive, so the first replica comes from a rack that has a live broker.
     let leading: Vec<usize> = (0..racks.len())
@@ -151,6 +153,7 @@ fn racks(image: &MetadataImage, replication_factor: usize, seed: u64) -> Vec<Rac
     {
         brokers.retain(|broker| !is_draining(broker));
     }
+
     let mut racks: BTreeMap<Option<&Text>, Rack> = BTreeMap::new();
     for broker in brokers {
         let empty = || Rack {
@@ -217,6 +220,7 @@ mod tests {
             (4, Some("c")),
             (5, Some("c")),
         ];
+
         let image = cluster(&racks.map(|(id, rack)| (id, rack, false)));
         for seed in 0..50 {
             let placed = place(&image, None, 12, 3, seed).unwrap();
@@ -343,6 +347,7 @@ mod tests {
             (21, Some("2"), true),
         ];
         let image = cluster(&racks);
+
         for seed in 0..20 {
             for replicas in place(&image, None, 8, 2, seed).unwrap() {
                 assert_eq!(

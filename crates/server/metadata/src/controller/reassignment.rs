@@ -45,6 +45,7 @@ pub fn alter_reassignments(
             .map(|request| (&request.topic, request.partition)),
     );
     let mut decision = Decision::reply(Vec::with_capacity(requests.len()));
+
     for request in requests {
         let record = if repeated.contains(&(&request.topic, request.partition)) {
             let text = format!(
@@ -83,6 +84,7 @@ fn alter_one(
     let Some(target) = &request.replicas else {
         return cancel(image, topic, request.partition, partition);
     };
+
     check_assignment(image, target, target.len(), &partition.replicas)?;
     let current = partition.replicas.len() - partition.removing_replicas.len();
     if !may_change_factor && target.len() != current {
@@ -92,6 +94,7 @@ fn alter_one(
         );
         return Err(Error::InvalidReplicationFactor(text));
     }
+
     let acceptable = |id| image.is_active(id);
     let change = PartitionChange {
         assignment: Assignment::of(partition).towards(target),
@@ -116,6 +119,7 @@ fn cancel(
         last_known_elr: last,
         ..
     } = partition;
+
     // Only new replicas may have everything, so one of the former ones would have to lead without it.
     let mut complete = isr.iter().chain(eligible).chain(last).peekable();
     let loses_records = complete.peek().is_some() && complete.all(leaves);
@@ -124,6 +128,7 @@ fn cancel(
         let text = "only replicas that are being added have all records, and unclean leader election is off";
         return Err(Error::InvalidReplicaAssignment(text.to_owned()));
     }
+
     let acceptable = |id| image.is_active(id);
     let change = PartitionChange {
         assignment: Assignment::of(partition).before(),
@@ -204,6 +209,7 @@ impl Assignment {
         if adding.is_empty() && removing.is_empty() {
             return None;
         }
+
         let without_removed = |list: &[NodeId]| -> Vec<NodeId> {
             list.iter()
                 .copied()

@@ -145,10 +145,12 @@ impl Sessions {
     ) -> Result<Decision<HeartbeatReply>, Error> {
         let is_fenced = check_epoch(image, beat.broker, beat.epoch)?.fenced;
         let session = self.session(beat.broker, beat.epoch, now);
+
         // The image may have had records that were never committed.
         let last = image.last_offset();
         session.unfence_at =
             is_fenced.then(|| session.unfence_at.map_or(last, |offset| offset.min(last)));
+
         let is_behind = session
             .unfence_at
             .is_some_and(|offset| beat.metadata_offset < offset);
@@ -161,8 +163,10 @@ impl Sessions {
         )?;
         session.has_heartbeat = true;
         session.metadata_offset = beat.metadata_offset;
+
         let reply = &mut decision.reply;
         reply.is_caught_up &= beat.metadata_offset >= session.demoted_at.min(last);
+
         // A fenced broker leads nothing, and clients were sent elsewhere when it was fenced.
         if reply.should_shut_down && !reply.is_fenced {
             let last_record = image.last_offset().plus(decision.records.len() as i64);
@@ -176,6 +180,7 @@ impl Sessions {
                     .extend(fence_broker(&after, beat.broker, beat.epoch)?.records);
             }
         }
+
         if decision.reply.should_shut_down {
             self.forget(beat.broker);
         }
@@ -231,6 +236,7 @@ impl Sessions {
         let Some((broker, session)) = broker.zip(self.sessions.get_mut(&node.id)) else {
             return Decision::reply(false);
         };
+
         // Heartbeats that go on without keepalives prove that it lives. A broker that receives nothing sends only one more.
         let has_later_heartbeat = session.has_heartbeat && session.heard_at >= node.overdue_at;
         let grace = if has_later_heartbeat {
@@ -241,11 +247,13 @@ impl Sessions {
         if now < session.heard_at + grace {
             return Decision::reply(false);
         }
+
         let records = demote(image, broker, overdue);
         if !records.is_empty() {
             session.demoted_at = image.last_offset().plus(records.len() as i64);
             session.unfence_at = None;
         }
+
         Decision {
             reply: !records.is_empty(),
             records,
@@ -418,6 +426,7 @@ mod tests {
         if let Some(closed_ms) = closed_ms {
             sessions.note_refused(NodeId(1), broker(1).epoch, at(closed_ms));
         }
+
         for ms in heartbeats_ms {
             assert_eq!(
                 sessions
@@ -427,6 +436,7 @@ mod tests {
                 []
             );
         }
+
         let end = sessions.wake_at().unwrap();
         assert!(sessions.is_valid(NodeId(1), broker(1).epoch, end - Duration::from_millis(1)));
         assert!(!sessions.is_valid(NodeId(1), broker(1).epoch, end));
@@ -506,6 +516,7 @@ mod tests {
             !may_go(&beat(1, before, true), &mut image),
             "nobody knows it yet"
         );
+
         let after = image.last_offset();
         assert!(after > before);
         assert!(!may_go(&beat(2, after, false), &mut image));
@@ -525,6 +536,7 @@ mod tests {
             may_go(&beat(1, after, true), &mut image),
             "the answer was lost"
         );
+
         let mut alone = cluster(&[1]);
         assert!(
             may_go(&beat(1, Offset::ZERO, true), &mut alone),

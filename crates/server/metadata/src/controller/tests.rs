@@ -149,11 +149,13 @@ fn create_topics_checks_manual_assignments() {
         &[assigned("new", &[(0, &[1, 2]), (1, &[2, 1])])],
         &[ErrorCode::NONE],
     );
+
     let both = NewTopic {
         partitions: 1,
         ..assigned("new", &[(0, &[1])])
     };
     check_create(&[both], &[ErrorCode::INVALID_REQUEST]);
+
     let both = NewTopic {
         replication_factor: 1,
         ..assigned("new", &[(0, &[1])])
@@ -246,6 +248,7 @@ fn topic_ids_are_never_reserved_and_never_start_like_an_option() {
         ids: &mut ids,
         validate_only: false,
     };
+
     let decision = create_topics(&image, &[topic("t", 1, 1)], options);
     assert_eq!(
         decision.reply[0].as_ref().unwrap().id,
@@ -394,6 +397,7 @@ fn alterations_name_each_key_and_resource_once_and_only_what_exists() {
             .map(|r| r.map_or_else(|e| e.code(), |()| ErrorCode::NONE))
             .collect::<Vec<_>>()
     };
+
     let t = ConfigResource::topic("t");
     assert_eq!(
         code(&[(t.clone(), vec![set(), set()])]),
@@ -476,6 +480,7 @@ fn with_elr_the_minimum_of_in_sync_replicas_is_the_clusters() {
             .into(),
         )
         .unwrap();
+
     let mut alter = |resource, operation| {
         let request = [(resource, vec![alteration("min.insync.replicas", operation)])];
         let decision = incremental_alter_configs(&image, &request, &TestSchema, false);
@@ -485,6 +490,7 @@ fn with_elr_the_minimum_of_in_sync_replicas_is_the_clusters() {
             .any(|record| matches!(record, Record::ClearElr(_)));
         commit(&mut image, decision).remove(0).map(|()| cleared)
     };
+
     let one = || ConfigOperation::Set(Text::from("1"));
     assert_eq!(
         alter(ConfigResource::CLUSTER, one()),
@@ -543,6 +549,7 @@ fn a_broker_registers_is_unfenced_when_it_knows_it_and_leads() {
         "the epoch is the offset of the registration"
     );
     assert!(image.broker(NodeId(1)).unwrap().fenced);
+
     let behind = send(&mut image, &beat(1, epoch, Offset(offset.0 - 1)));
     assert_eq!(
         behind,
@@ -552,6 +559,7 @@ fn a_broker_registers_is_unfenced_when_it_knows_it_and_leads() {
             should_shut_down: false
         }
     );
+
     let caught_up = send(&mut image, &beat(1, epoch, offset));
     assert_eq!(
         caught_up,
@@ -562,6 +570,7 @@ fn a_broker_registers_is_unfenced_when_it_knows_it_and_leads() {
         }
     );
     assert!(image.is_active(NodeId(1)));
+
     let wrong = heartbeat(&image, &beat(1, BrokerEpoch(epoch.0 + 1), offset));
     assert_eq!(wrong.unwrap_err().code(), ErrorCode::STALE_BROKER_EPOCH);
     let unknown = heartbeat(&image, &beat(2, epoch, offset));
@@ -579,6 +588,7 @@ fn registrations_are_refused() {
         feature_level: 2,
     };
     image.apply(&level.into()).unwrap();
+
     let refused = |change: &dyn Fn(&mut RegisterBroker), session| {
         let mut request = registration(1, 7);
         let range = VersionRange { min: 0, max: 2 };
@@ -667,6 +677,7 @@ fn the_only_replica_leads_again_after_a_restart() {
             if elr {
                 enable_elr(&mut image);
             }
+
             if clean {
                 let now = at(&image);
                 let bye = Heartbeat {
@@ -676,6 +687,7 @@ fn the_only_replica_leads_again_after_a_restart() {
                 assert!(send(&mut image, &bye).should_shut_down);
                 assert_eq!(partition(&image).leader, None);
             }
+
             let previous_epoch = if clean { epoch } else { BrokerEpoch::NONE };
             epoch = register(
                 &mut image,
@@ -689,6 +701,7 @@ fn the_only_replica_leads_again_after_a_restart() {
                 None,
                 "the new incarnation is fenced"
             );
+
             let now = at(&image);
             assert!(!send(&mut image, &beat(1, epoch, now)).is_fenced);
             let partition = partition(&image);
@@ -703,6 +716,7 @@ fn the_only_replica_leads_again_after_a_restart() {
                 LeaderEpoch(2),
                 "lost it once and got it once"
             );
+
             let recovering = elr && !clean;
             assert_eq!(
                 partition.leader_recovery_state == LeaderRecoveryState::Recovering,
@@ -723,6 +737,7 @@ fn a_fenced_broker_hands_over_and_the_last_one_is_remembered() {
         (partition(&image).leader, &partition(&image).isr[..]),
         (Some(NodeId(2)), &[NodeId(2)][..])
     );
+
     let decision = fence_broker(&image, NodeId(1), epoch(1)).unwrap();
     assert_eq!(decision.records, [], "it is fenced already");
     let decision = fence_broker(&image, NodeId(2), epoch(2)).unwrap();
@@ -731,11 +746,13 @@ fn a_fenced_broker_hands_over_and_the_last_one_is_remembered() {
         (partition(&image).leader, &partition(&image).isr[..]),
         (None, &[NodeId(2)][..])
     );
+
     // The other replica is alive first, but does not have everything.
     send(&mut image, &beat(1, epoch(1), Offset::MAX));
     assert_eq!(partition(&image).leader, None);
     let decision = elect_leaders(&image, ElectionType::Unclean, None);
     assert_eq!(decision.reply.len(), 1);
+
     let mut unclean = image.clone();
     commit(&mut unclean, decision);
     assert_eq!(partition(&unclean).leader, Some(NodeId(1)));
@@ -768,6 +785,7 @@ fn below_the_minimum_those_who_leave_stay_eligible() {
         let decision = fence_broker(&image, NodeId(id), broker(id).epoch).unwrap();
         commit(&mut image, decision);
     }
+
     let now = partition(&image);
     assert_eq!((now.leader, &now.isr[..]), (None, &[][..]));
     assert_eq!(
@@ -778,6 +796,7 @@ fn below_the_minimum_those_who_leave_stay_eligible() {
     send(&mut image, &beat(1, broker(1).epoch, Offset::MAX));
     assert_eq!(partition(&image).leader, None);
     send(&mut image, &beat(2, broker(2).epoch, Offset::MAX));
+
     let now = partition(&image);
     assert_eq!(
         (now.leader, &now.isr[..]),
@@ -785,6 +804,7 @@ fn below_the_minimum_those_who_leave_stay_eligible() {
     );
     assert_eq!(now.eligible_leader_replicas, [NodeId(3)]);
     assert_eq!(now.leader_recovery_state, LeaderRecoveryState::Recovered);
+
     // 3 comes back as another incarnation that may have lost its tail.
     register(&mut image, &registration(3, 99));
     assert_eq!(partition(&image).eligible_leader_replicas, []);
@@ -931,6 +951,7 @@ fn preferred_leaders_are_elected_when_they_differ() {
         code(&image, ElectionType::Unclean, &name),
         ErrorCode::ELECTION_NOT_NEEDED
     );
+
     let unknown = [(Text::from("t"), 1)];
     assert_eq!(
         code(&image, ElectionType::Preferred, &unknown),
@@ -940,6 +961,7 @@ fn preferred_leaders_are_elected_when_they_differ() {
         elect_leaders(&image, ElectionType::Preferred, None).reply,
         []
     );
+
     let decision = fence_broker(&image, NodeId(1), broker(1).epoch).unwrap();
     commit(&mut image, decision);
     assert_eq!(
@@ -952,12 +974,14 @@ fn preferred_leaders_are_elected_when_they_differ() {
         ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
         "not in sync"
     );
+
     let rejoin = AlterPartition {
         isr: isr(&[1, 2]),
         ..request(&image, &[1, 2])
     };
     let decision = alter_partition(&image, NodeId(2), broker(2).epoch, &[rejoin]).unwrap();
     commit(&mut image, decision).clear();
+
     let decision = elect_leaders(&image, ElectionType::Preferred, None);
     assert_eq!(decision.reply.len(), 1);
     commit(&mut image, decision).clear();
@@ -988,6 +1012,7 @@ fn feature_levels_move_within_what_all_support() {
             upgrade_type,
         }]
     };
+
     let mut apply = |update: &[FeatureUpdate], validate_only| {
         let decision = update_features(&image, update, &supported, validate_only)?;
         commit(&mut image, decision);

@@ -49,6 +49,7 @@ mod tests {
         ] {
             assert_eq!(validate_topic_name(name), Ok(()), "{name}");
         }
+
         for name in [
             "",
             ".",

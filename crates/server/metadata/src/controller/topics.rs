@@ -86,9 +86,11 @@ pub fn create_topics(
         ids,
         validate_only,
     } = options;
+
     if let Err(error) = check_partition_total(topics, defaults) {
         return Decision::reply(vec![Err(error); topics.len()]);
     }
+
     // Topics of one request must not collide with each other either.
     let mut speculative = image.clone();
     let repeated = repeated(topics.iter().map(|topic| &topic.name));
@@ -112,6 +114,7 @@ pub fn create_topics(
             created
         }));
     }
+
     if validate_only {
         decision.records.clear();
     }
@@ -145,6 +148,7 @@ impl Creation {
             name: name.clone(),
             topic_id: id.0,
         })];
+
         // Settings come before partitions, so that a partition's log is made with them.
         let resource = ConfigResource::topic(name.clone());
         let set = self
@@ -152,6 +156,7 @@ impl Creation {
             .iter()
             .map(|(key, value)| configs::record(&resource, key, Some(value)));
         records.extend(set);
+
         let partitions = (0..).zip(&self.partitions);
         records.extend(partitions.map(|(index, partition)| partition.to_record(id, index).into()));
         let created = CreatedTopic {
@@ -200,6 +205,7 @@ fn creation_configs(topic: &NewTopic, schema: &dyn ConfigSchema) -> Result<Confi
         configs::check_length(&resource, key, value)?;
         values.insert(key.clone(), value.clone());
     }
+
     if let Err(reason) = schema.validate(&resource, &values) {
         return Err(Error::InvalidConfig { resource, reason });
     }
@@ -224,10 +230,12 @@ fn place_partitions(
         let text = format!("replication factor {replication_factor} is neither positive nor -1");
         return Err(Error::InvalidReplicationFactor(text));
     }
+
     if partitions < 1 {
         let text = format!("number of partitions {partitions} is neither positive nor -1");
         return Err(Error::InvalidPartitions(text));
     }
+
     let placed = placement::place(
         image,
         None,
@@ -246,6 +254,7 @@ fn assigned_partitions(image: &MetadataImage, topic: &NewTopic) -> Result<Vec<Pa
         let text = "with a manual assignment, the number of partitions and the replication factor must be -1";
         return Err(Error::InvalidRequest(text.to_owned()));
     }
+
     let mut partitions = BTreeMap::new();
     let replication_factor = topic.assignments[0].replicas.len();
     for ManualAssignment {
@@ -263,6 +272,7 @@ fn assigned_partitions(image: &MetadataImage, topic: &NewTopic) -> Result<Vec<Pa
             )));
         }
     }
+
     if !partitions.keys().copied().eq(0..partitions.len() as i32) {
         let text = "the partitions of a manual assignment must be 0, 1, 2 and so on";
         return Err(Error::InvalidReplicaAssignment(text.to_owned()));
@@ -281,12 +291,14 @@ pub(super) fn check_assignment(
     if replicas.is_empty() {
         return refuse("a manual assignment has no replica".to_owned());
     }
+
     if replicas.len() != replication_factor {
         let count = replicas.len();
         return refuse(format!(
             "a manual assignment has {count} replicas where others have {replication_factor}"
         ));
     }
+
     for (position, id) in replicas.iter().enumerate() {
         match image.broker(*id) {
             None => {
@@ -318,6 +330,7 @@ fn new_partition(image: &MetadataImage, replicas: Vec<NodeId>) -> Result<Partiti
         let text = "every replica of a partition would be fenced or shutting down".to_owned();
         return Err(Error::InvalidReplicaAssignment(text));
     }
+
     let directory = |id| {
         image
             .broker(id)
@@ -418,6 +431,7 @@ pub fn create_partitions(
             .reply
             .push(added.map(|records| decision.records.extend(records)));
     }
+
     if validate_only {
         decision.records.clear();
     }
@@ -437,6 +451,7 @@ fn add_partitions(
     } else {
         format!("{current} partitions")
     };
+
     let Some(added) = usize::try_from(request.count)
         .ok()
         .and_then(|count| count.checked_sub(current))
@@ -447,16 +462,19 @@ fn add_partitions(
         );
         return Err(Error::InvalidPartitions(text));
     };
+
     if added == 0 {
         return Err(Error::InvalidPartitions(format!(
             "topic `{}` already has {partitions}",
             topic.name
         )));
     }
+
     if added > at_most {
         let text = format!("{added} partitions are more than one request may create");
         return Err(Error::PolicyViolation(text));
     }
+
     let replication_factor = topic.replication_factor();
     let replicas = match &request.assignments {
         None => placement::place(image, Some(topic), added, replication_factor, seed)?,
@@ -472,6 +490,7 @@ fn add_partitions(
             assignments.clone()
         }
     };
+
     let record = |(index, replicas)| {
         let partition = new_partition(image, replicas)?;
         Ok(partition.to_record(topic.id, index).into())

@@ -130,10 +130,12 @@ impl MetadataImage {
         if self.topic_ids.contains_key(&record.name) || self.topics.contains_key(&id) {
             return Err(Error::TopicExists(record.name.to_string()));
         }
+
         let name = record.name.detached();
         if let Some(metric_name) = metric_name(&name) {
             self.metric_names.insert((metric_name, name.clone()));
         }
+
         self.topic_ids.insert(name.clone(), id);
         self.topics.insert(
             id,
@@ -197,6 +199,7 @@ impl MetadataImage {
             let id = self.topic_id(&record.topic_name);
             vec![id.ok_or_else(|| Error::UnknownTopic(record.topic_name.to_string()))?]
         };
+
         for id in ids {
             let has_elr = |p: &Partition| {
                 !p.eligible_leader_replicas.is_empty() || !p.last_known_elr.is_empty()
@@ -214,6 +217,7 @@ impl MetadataImage {
                     (index, Arc::new(next))
                 })
                 .collect();
+
             if !cleared.is_empty() {
                 self.topic_mut(id)?.partitions.extend(cleared);
             }
@@ -228,6 +232,7 @@ impl MetadataImage {
             resource_type,
             name: record.resource_name.detached(),
         };
+
         match &record.value {
             Some(value) => {
                 let values = self.configs.entry(resource).or_default();
@@ -288,6 +293,7 @@ impl MetadataImage {
             -1 => broker.fenced = false,
             _ => {}
         }
+
         if record.in_controlled_shutdown == 1 {
             broker.in_controlled_shutdown = true;
         }
@@ -308,6 +314,7 @@ impl MetadataImage {
             )
         };
         let entity = QuotaEntity::new(record.entity.iter().map(part).collect());
+
         if !record.remove {
             self.quotas
                 .entry(entity)

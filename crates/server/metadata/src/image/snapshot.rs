@@ -21,6 +21,7 @@ impl MetadataImage {
                 .values()
                 .map(|broker| broker.to_record().into()),
         );
+
         for topic in self.topics.values() {
             records.push(
                 TopicRecord {
@@ -34,6 +35,7 @@ impl MetadataImage {
                 partitions.map(|(&index, partition)| partition.to_record(topic.id, index).into()),
             );
         }
+
         self.write_configs(&mut records);
         self.write_security(&mut records);
         if self.next_producer_id != 0 {
@@ -85,6 +87,7 @@ impl MetadataImage {
                 record.into()
             }));
         }
+
         for (entity, values) in &self.quotas {
             let part = |(entity_type, entity_name): &(Text, Option<Text>)| {
                 client_quota_record::EntityData {

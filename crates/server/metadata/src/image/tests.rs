@@ -38,6 +38,7 @@ fn record() -> impl Strategy<Value = Record> {
             .into()
         },
     );
+
     let change = (
         0..3i32,
         uuid(),
@@ -58,6 +59,7 @@ fn record() -> impl Strategy<Value = Record> {
                 .into()
             },
         );
+
     let config = (
         prop::sample::select(vec![2i8, 4, 32, 99]),
         text(&["a", "b", ""]),
@@ -73,6 +75,7 @@ fn record() -> impl Strategy<Value = Record> {
             }
             .into()
         });
+
     let broker = (
         0..3i32,
         any::<bool>(),
@@ -96,6 +99,7 @@ fn record() -> impl Strategy<Value = Record> {
             }
             .into()
         });
+
     let broker_change = (0..3i32, 0..4i64, -1..2i8, 0..2i8).prop_map(
         |(broker_id, broker_epoch, fenced, in_controlled_shutdown)| {
             BrokerRegistrationChangeRecord {
@@ -108,6 +112,7 @@ fn record() -> impl Strategy<Value = Record> {
             .into()
         },
     );
+
     let unregister = (0..3i32, 0..4i64).prop_map(|(broker_id, broker_epoch)| {
         UnregisterBrokerRecord {
             broker_id,
@@ -115,6 +120,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let remove = uuid().prop_map(|topic_id| RemoveTopicRecord { topic_id }.into());
     let clear = text(&["a", ""]).prop_map(|topic_name| ClearElrRecord { topic_name }.into());
     let feature = (text(&["metadata.version", "f"]), 0..3i16).prop_map(|(name, feature_level)| {
@@ -124,6 +130,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let quota = (
         prop::option::of(text(&["u"])),
         text(&["k", "l"]),
@@ -143,6 +150,7 @@ fn record() -> impl Strategy<Value = Record> {
             }
             .into()
         });
+
     let scram = (text(&["u", "v"]), 0..4i8).prop_map(|(name, mechanism)| {
         UserScramCredentialRecord {
             name,
@@ -152,6 +160,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let remove_scram = (text(&["u", "v"]), 0..4i8)
         .prop_map(|(name, mechanism)| RemoveUserScramCredentialRecord { name, mechanism }.into());
     let acl = uuid().prop_map(|id| {
@@ -161,6 +170,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let remove_acl = uuid().prop_map(|id| RemoveAccessControlEntryRecord { id }.into());
     let token = text(&["x", "y"]).prop_map(|token_id| {
         DelegationTokenRecord {
@@ -169,6 +179,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let remove_token =
         text(&["x", "y"]).prop_map(|token_id| RemoveDelegationTokenRecord { token_id }.into());
     let producer_ids = (0..9i64).prop_map(|next_producer_id| {
@@ -178,6 +189,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let controller = (0..3i32).prop_map(|controller_id| {
         RegisterControllerRecord {
             controller_id,
@@ -185,6 +197,7 @@ fn record() -> impl Strategy<Value = Record> {
         }
         .into()
     });
+
     let remove_controller =
         (0..3i32).prop_map(|controller_id| UnregisterControllerRecord { controller_id }.into());
     let misc = prop_oneof![
@@ -194,6 +207,7 @@ fn record() -> impl Strategy<Value = Record> {
         (0..3i32, 0..4i64).prop_map(|(id, epoch)| FenceBrokerRecord { id, epoch }.into()),
         (0..3i32, 0..4i64).prop_map(|(id, epoch)| UnfenceBrokerRecord { id, epoch }.into()),
     ];
+
     let topics = prop_oneof![3 => topic, 3 => partition, 3 => change, 1 => remove, 1 => clear];
     let security = prop_oneof![scram, remove_scram, acl, remove_acl, token, remove_token];
     let nodes = prop_oneof![

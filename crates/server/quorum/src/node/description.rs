@@ -62,6 +62,7 @@ impl Quorum {
             images,
             ..
         } = &*self.0;
+
         let metrics = raft.metrics().borrow_watched().clone();
         let leader = self.leader_in(&metrics);
         let now_ms = now_ms();
@@ -94,6 +95,7 @@ impl Quorum {
                 last_caught_up_timestamp_ms: last_heard.filter(|_| has_everything).unwrap_or(-1),
             }
         };
+
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<VoterKey> = membership.voter_ids().collect_set();
         let (voters, learners): (Vec<_>, Vec<_>) = membership
@@ -106,6 +108,7 @@ impl Quorum {
             last_fetch_timestamp_ms: reader.read_at_ms,
             last_caught_up_timestamp_ms: reader.caught_up_at_ms,
         };
+
         let readers = if raft.is_leader() {
             self.0.readers.lock().list(now_ms)
         } else {

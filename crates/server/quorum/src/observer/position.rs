@@ -222,6 +222,7 @@ impl Position {
             self.forget_leader_at(asked);
             return Ok(Next::FindLeader);
         };
+
         let code = ErrorCode(partition.error_code);
         let endpoints = response.node_endpoints.into_iter().map(|node| {
             let port = u16::try_from(node.port).unwrap_or_default();
@@ -233,6 +234,7 @@ impl Position {
                 },
             )
         });
+
         let leader = &partition.current_leader;
         let is_current = self.learn(
             asked,
@@ -255,6 +257,7 @@ impl Position {
                 epoch: LeaderEpoch(epoch),
             }));
         }
+
         if partition.diverging_epoch.end_offset >= 0 {
             self.truncate(LogEnd {
                 offset: Offset(partition.diverging_epoch.end_offset),
@@ -262,6 +265,7 @@ impl Position {
             })?;
             return Ok(Next::Fetch);
         }
+
         let records = partition.records.unwrap_or_default().into_bytes();
         for batch in Batches::new(records) {
             let end = self.end();
@@ -272,6 +276,7 @@ impl Position {
             }
             self.uncommitted.push_back(batch);
         }
+
         // A new leader may not know yet how much is committed.
         self.high_watermark = self.high_watermark.max(Offset(partition.high_watermark));
         self.commit()?;
@@ -292,10 +297,12 @@ impl Position {
             self.forget_leader_at(asked);
             return false;
         }
+
         if epoch > self.leader_epoch {
             self.leader_epoch = epoch;
             self.leader = None;
         }
+
         // Only the leader returns records.
         let asked_itself = (code == ErrorCode::NONE).then(|| asked.clone());
         match endpoints.remove(&id).or(asked_itself).filter(|_| id.0 >= 0) {
@@ -437,6 +444,7 @@ impl Position {
             self.forget_leader_at(asked);
             return Ok(None);
         };
+
         let code = ErrorCode(partition.error_code);
         if code != ErrorCode::NONE {
             let endpoints = response.node_endpoints.into_iter().map(|node| {
@@ -448,6 +456,7 @@ impl Position {
                     },
                 )
             });
+
             let leader = &partition.current_leader;
             self.learn(
                 asked,
@@ -457,6 +466,7 @@ impl Position {
             );
             return Ok(None);
         }
+
         Ok(Some(SnapshotPart {
             position: partition.position,
             size: partition.size,

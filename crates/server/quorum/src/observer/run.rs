@@ -104,6 +104,7 @@ impl Run {
                 self.controllers.peers.reconnect(id, PURPOSE);
                 continue;
             };
+
             let next = match next {
                 Ok(response) => self.position.fetched(&address, response),
                 Err(error) => {
@@ -114,6 +115,7 @@ impl Run {
                     Ok(Next::FindLeader)
                 }
             };
+
             let next = match next {
                 Ok(Next::ReadSnapshot(snapshot)) => {
                     self.read_snapshot(id, &address, snapshot).await
@@ -129,6 +131,7 @@ impl Run {
                 }
                 next => next,
             };
+
             match next {
                 Ok(Next::Fetch) => {
                     failures = 0;
@@ -142,6 +145,7 @@ impl Run {
                 }
                 Err(error) => return error,
             }
+
             self.publish();
             // Whoever names a new leader has done its part, so the leader is asked at once.
             let is_redirected = self
@@ -193,6 +197,7 @@ impl Run {
                     None
                 }
             };
+
             let Some(SnapshotPart {
                 position: found,
                 size,
@@ -201,6 +206,7 @@ impl Run {
             else {
                 return Ok(Next::FindLeader);
             };
+
             if found != position || bytes.is_empty() && position < size {
                 return Ok(Next::FindLeader);
             }
@@ -209,6 +215,7 @@ impl Run {
                 break;
             }
         }
+
         let contents = contents.freeze();
         let fs = self.checkpoints.host.files.clone();
         let dir = self.checkpoints.dir.clone();
@@ -235,6 +242,7 @@ impl Run {
         if image.next_offset() != self.images.borrow().next_offset() {
             self.images.send_replace(Arc::new(image.clone()));
         }
+
         let leader = self.position.leader();
         if leader.is_some() && leader != self.leader.borrow().as_ref() {
             let leader = leader.cloned();
@@ -243,6 +251,7 @@ impl Run {
             }
             self.leader.send_replace(leader);
         }
+
         if self.position.is_caught_up() && !self.progress.borrow().is_caught_up {
             self.progress
                 .send_modify(|progress| progress.is_caught_up = true);
@@ -369,6 +378,7 @@ impl Checkpoints {
         if !is_new {
             return;
         }
+
         let fs = self.host.files.clone();
         let dir = self.dir.clone();
         self.writing = Some(self.host.threads.blocking(move || {

@@ -288,6 +288,7 @@ impl Cluster {
             error_code: code.0,
             ..Default::default()
         };
+
         if code == ErrorCode::NONE {
             let is_next = |batch: &&Bytes| {
                 RecordBatch::parse(Bytes::clone(batch))
@@ -296,6 +297,7 @@ impl Cluster {
                     .0
                     >= wanted.fetch_offset
             };
+
             match &self.snapshot {
                 Some((id, _)) if wanted.fetch_offset < id.end_offset => {
                     partition.snapshot_id = id.clone()
@@ -306,6 +308,7 @@ impl Cluster {
                 }
             }
         }
+
         let mut response = response(1 + self.leader as i32, self.epoch, partition);
         response.node_endpoints[0].port = self.ports[self.leader].into();
         response
@@ -314,6 +317,7 @@ impl Cluster {
     fn fetch_snapshot(&self, request: &FetchSnapshotRequest) -> FetchSnapshotResponse {
         let position = request.topics[0].partitions[0].position;
         let (_, contents) = self.snapshot.as_ref().unwrap();
+
         // In small parts.
         let start = position as usize;
         let bytes = contents.slice(start..contents.len().min(start + 100));
@@ -391,6 +395,7 @@ async fn serve(cluster: Arc<Mutex<Cluster>>, index: usize, mut socket: TcpStream
             }
             other => panic!("{other:?}"),
         };
+
         if socket.write_all(&answer).await.is_err() {
             return;
         }
@@ -491,6 +496,7 @@ async fn begins_with_a_snapshot_where_the_log_does_not_go_back_far_enough() {
             epoch: LeaderEpoch(1),
         };
         image.set_position(id.end_offset, id.epoch);
+
         let contents =
             snapshot::encode_kafkas(0, None::<&Membership>, &image.to_records()).unwrap();
         let mut cluster = cluster.lock().unwrap();
@@ -503,6 +509,7 @@ async fn begins_with_a_snapshot_where_the_log_does_not_go_back_far_enough() {
         ));
         cluster.append(&[topic(6)]);
     }
+
     let observer = Observer::start(config(folder.path(), addresses))
         .await
         .unwrap();
@@ -519,6 +526,7 @@ async fn says_which_controllers_did_not_answer() {
     // A socket that does not listen refuses connections, and keeps other tests from getting its port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+
     let nobody = address(closed.local_addr().unwrap().port());
     let mut config = config(folder.path(), vec![nobody.clone()]);
     config.controllers.start_timeout = SECOND / 5;

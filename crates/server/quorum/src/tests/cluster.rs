@@ -146,6 +146,7 @@ async fn travel(members: &Mutex<Members>, ends: [NodeId; 2], bytes: usize) {
             members.round_trip / 2 + Duration::from_millis(transfer),
         )
     };
+
     if is_lost {
         std::future::pending::<()>().await;
     } else if !time.is_zero() {
@@ -264,6 +265,7 @@ impl Cluster {
             endpoints: vec![endpoint],
             ..self.config(id, &self.disk(id))
         };
+
         let quorum = Quorum::open(config).await.unwrap();
         self.members
             .lock()
@@ -448,6 +450,7 @@ async fn a_silent_broker_is_fenced_once_most_voters_are_back() {
         ..Default::default()
     };
     cluster.commit(&all, vec![broker.into()]).await;
+
     let leader = cluster.leader(&all).await;
     let member = cluster.member(leader);
     let heard = member.decide_with_sessions(move |image, sessions| {
@@ -456,14 +459,17 @@ async fn a_silent_broker_is_fenced_once_most_voters_are_back() {
         Ok(Decision::reply(()))
     });
     heard.await.unwrap();
+
     let others: Vec<i32> = all.into_iter().filter(|id| *id != leader).collect();
     for id in &others {
         cluster.stop(*id).await;
     }
+
     tokio::time::sleep(Duration::from_secs(10)).await;
     for id in &others {
         cluster.open(*id).await;
     }
+
     cluster.ready(&others).await;
     let mut images = member.images();
     let fenced = images.wait_for(|image| image.broker(silent).is_some_and(|broker| broker.fenced));
@@ -546,6 +552,7 @@ async fn two_new_disks_do_not_make_a_new_cluster() {
         let all = [1, 2, 3];
         let offset = cluster.commit(&all, vec![topic(1)]).await;
         cluster.agree(&all, offset).await;
+
         let lead = cluster.leader(&all).await;
         let left = if leader_stays { lead } else { lead % 3 + 1 };
         let lost: Vec<i32> = all.into_iter().filter(|id| *id != left).collect();
@@ -553,10 +560,12 @@ async fn two_new_disks_do_not_make_a_new_cluster() {
             cluster.stop(*id).await;
             cluster.format_disk(*id, 3);
         }
+
         for id in &lost {
             cluster.open(*id).await;
         }
         cluster.ready(&lost).await;
+
         let offset = cluster.commit(&all, vec![topic(2)]).await;
         cluster.agree(&all, offset).await;
         assert_eq!(cluster.member(lost[0]).image().topic_count(), 2);
@@ -637,6 +646,7 @@ async fn what_is_committed_can_be_read_from_the_leader() {
             ..
         } = read(offset, last_epoch, Duration::ZERO).await;
         assert_eq!(high_watermark, quorum.image().next_offset());
+
         let LogPart::Batches(batches) = part else {
             panic!("{part:?}")
         };
@@ -795,6 +805,7 @@ async fn a_voter_that_starts_at_another_address_is_found() {
             )
             .await;
         cluster.member(id).ready().await.unwrap();
+
         let offset = cluster
             .commit(&all, vec![setting("moved", &port.to_string())])
             .await;
@@ -806,12 +817,14 @@ async fn a_voter_that_starts_at_another_address_is_found() {
                     .iter()
                     .any(|voter| voter.key == key(id) && voter.endpoints[0].port == port)
             };
+
             for _ in 0..500 {
                 if has_learned() {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
+
             assert!(
                 has_learned(),
                 "voter {member} does not know that voter {id} is at port {port}"
@@ -833,6 +846,7 @@ async fn a_voter_notices_that_nobody_can_be_elected() {
         }
         panic!("the others run, or have stopped: it is to be {is_lost} that a majority is lost");
     };
+
     // It started before the others.
     notices(false).await;
     for id in [2, 3] {
@@ -980,6 +994,7 @@ async fn a_copy_of_a_controller_ends() {
         "{refused:?}"
     );
     copy.shutdown().await;
+
     let offset = cluster.commit(&[1, 2, 3], vec![topic(1)]).await;
     cluster.agree(&[1, 2, 3], offset).await;
 }
@@ -1000,6 +1015,7 @@ async fn a_planted_fault_of_votes_is_found() {
         cluster.open(leader).await;
         cluster.member(leader).ready().await.unwrap();
     }
+
     planted::plant_everywhere(None);
     assert!(
         has_found(),

@@ -61,6 +61,7 @@ async fn check(disk: &MemoryFileSystem, answered: u128, what: &str) -> Quorum {
         (answered..=answered + 1).contains(&found),
         "{what}: {found} topics, {answered} were answered"
     );
+
     for number in 0..found {
         assert!(
             image.topic_named(&format!("topic-{number}")).is_some(),
@@ -87,6 +88,7 @@ async fn live(leave: fn(&MemoryFileSystem, u64) -> MemoryFileSystem) -> Vec<Mome
         }
         quorum.shutdown().await;
     }
+
     disk.stop_interrupting();
     std::mem::take(&mut *recorder.moments.lock())
 }
@@ -235,16 +237,19 @@ impl Invariants {
                     .push(format!("{first} and {id} both led term {}", leader.term()));
             }
         }
+
         let image = quorum.image();
         let offset = image.next_offset();
         let before = self.positions.insert((id, start), offset);
         if before == Some(offset) {
             return;
         }
+
         if before.is_some_and(|before| before > offset) {
             self.broken
                 .push(format!("{id} went back from {before:?} to {offset}"));
         }
+
         let found = (image.epoch(), contents(&image));
         let known = self.images.entry(offset).or_insert_with(|| found.clone());
         if *known != found {
@@ -274,6 +279,7 @@ async fn survive(seed: u64, size: i32) {
             }
         })
     };
+
     let mut next = 0;
     let mut answered = Vec::new();
     for _ in 0..60 {
@@ -331,6 +337,7 @@ async fn survive(seed: u64, size: i32) {
         }
         tokio::time::sleep(Duration::from_millis(random.random_range(0..300))).await;
     }
+
     cluster.cut_off(&[]);
     for id in &all {
         cluster.disk(*id).stop_interrupting();
@@ -338,12 +345,14 @@ async fn survive(seed: u64, size: i32) {
             cluster.open(*id).await;
         }
     }
+
     let offset = cluster.commit(&all, vec![topic(next)]).await;
     cluster.agree(&all, offset).await;
     watch.abort();
     let mut broken = std::mem::take(&mut invariants.lock().broken);
     broken.append(&mut cluster.members.lock().hasty_votes);
     assert!(broken.is_empty(), "seed {seed}: {broken:#?}");
+
     let image = cluster.member(1).image();
     for number in &answered {
         assert!(
@@ -351,6 +360,7 @@ async fn survive(seed: u64, size: i32) {
             "seed {seed}: topic {number} is lost"
         );
     }
+
     println!(
         "seed {seed}: {} of {next} changes were answered",
         answered.len()

@@ -40,6 +40,7 @@ async fn nothing_is_forgotten_in_silence() {
     };
     let quorum = Quorum::start(config.clone()).await.unwrap();
     let mut folders = Vec::new();
+
     for number in 0..24 {
         commit(
             &quorum,
@@ -54,6 +55,7 @@ async fn nothing_is_forgotten_in_silence() {
             _ => {}
         }
     }
+
     folders.push((copy(dir.path()), contents(&quorum.image())));
     quorum.shutdown().await;
     let mut whole = 0;
@@ -87,6 +89,7 @@ async fn nothing_is_forgotten_in_silence() {
             }
         }
     }
+
     println!("{whole} were whole all the same, {refused} were refused");
     assert!(whole > 20 && refused > 20, "{whole} {refused}");
 }
@@ -122,6 +125,7 @@ async fn the_log_of_another_cluster_is_refused() {
         "{why}"
     );
     assert_eq!(folder(dir.path()), before);
+
     let owner = owner(&OsFileSystem, dir.path()).unwrap().unwrap();
     let directory_id = Some(config(dir.path()).directory_id);
     assert_eq!(

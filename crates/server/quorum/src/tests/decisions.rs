@@ -34,6 +34,7 @@ async fn decisions_that_wait_together_see_each_other_and_share_a_batch() {
             }
         })
     };
+
     let before = quorum.image().next_offset();
     let (a, b, again) = tokio::join!(
         create_unless_there(1),
@@ -124,6 +125,7 @@ async fn the_first_replica_leads_again_without_being_asked() {
         ],
     )
     .await;
+
     let leads = |image: &std::sync::Arc<MetadataImage>| {
         let partition = image.topic_named("topic-1").unwrap().partition(0).unwrap();
         partition.leader == Some(NodeId(1)) && partition.leader_epoch == LeaderEpoch(1)
@@ -144,6 +146,7 @@ async fn subscribers_are_told_what_changed() {
     let mut changes = quorum.feed().changes();
     commit(&quorum, vec![topic(1)]).await;
     commit(&quorum, vec![topic(2), setting("a", "1")]).await;
+
     let update = changes.next().await.unwrap();
     assert_eq!(
         update.changes.topics_created.len(),
@@ -152,6 +155,7 @@ async fn subscribers_are_told_what_changed() {
     );
     assert_eq!(update.changes.configs, [ConfigResource::CLUSTER]);
     assert_eq!(*update.image, *quorum.image());
+
     let mut everything = quorum.feed().changes().from_the_beginning();
     let update = everything.next().await.unwrap();
     assert_eq!(update.changes.topics_created.len(), 2);
@@ -171,6 +175,7 @@ async fn when_the_log_cannot_be_written_nothing_is_acknowledged_any_more() {
     .await
     .unwrap();
     commit(&quorum, vec![topic(1)]).await;
+
     // Each batch begins a segment, for which there is no folder now.
     fs::remove_dir_all(log_dir(dir.path())).unwrap();
     for number in 2..4 {
@@ -185,6 +190,7 @@ async fn when_the_log_cannot_be_written_nothing_is_acknowledged_any_more() {
             .expect("an answer, even so");
         assert!(lost.is_err());
     }
+
     let end = tokio::time::timeout(Duration::from_secs(5), quorum.stopped())
         .await
         .expect("it has stopped");

@@ -38,10 +38,12 @@ async fn a_killed_leader_is_replaced_at_once() {
                 .commit(&without(&all, &[left[0]]), vec![topic(2)])
                 .await;
         }
+
         let killed = Instant::now();
         let epoch = cluster.member(leader).image().epoch();
         cluster.members.lock().lose_power(NodeId(leader), 0);
         cluster.members.lock().frozen.clear();
+
         let offset = cluster.commit(&left, vec![topic(3)]).await;
         assert!(
             killed.elapsed() < 400 * MILLISECOND,
@@ -68,6 +70,7 @@ async fn a_split_vote_is_repeated_soon() {
     while left.iter().any(|id| cluster.member(*id).leader().is_some()) {
         sleep(MILLISECOND).await;
     }
+
     // Each pre-vote arrives while the other voter still waits for the response to its own.
     cluster.members.lock().round_trip = 210 * MILLISECOND;
     while left
@@ -76,6 +79,7 @@ async fn a_split_vote_is_repeated_soon() {
     {
         sleep(MILLISECOND).await;
     }
+
     cluster.members.lock().round_trip = MILLISECOND;
     let split = Instant::now();
     cluster.commit(&left, vec![topic(2)]).await;
@@ -241,6 +245,7 @@ async fn a_second_quorum_of_one_stops() {
             endpoint(1),
         )
         .await;
+
     let stopped = timeout(Duration::from_secs(10), cluster.member(1).stopped())
         .await
         .expect("it stops");
@@ -251,6 +256,7 @@ async fn a_second_quorum_of_one_stops() {
         why.contains("a second quorum") && why.contains("--no-initial-controllers"),
         "{why}"
     );
+
     let offset = cluster.commit(&[2, 3], vec![topic(2)]).await;
     cluster.agree(&[2, 3], offset).await;
 }

@@ -49,6 +49,7 @@ async fn the_first_snapshot_may_hold_the_first_records() {
             .map(|key| (key, raft_types::Voter::default()))
             .collect::<BTreeMap<_, _>>(),
     );
+
     let records = [bootstrap(&[]), vec![credential("alice")]].concat();
     let contents = snapshot::encode_kafkas(0, Some(&membership.unwrap()), &records).unwrap();
     fs::create_dir(log_dir(dir.path())).unwrap();
@@ -57,6 +58,7 @@ async fn the_first_snapshot_may_hold_the_first_records() {
         contents,
     )
     .unwrap();
+
     let quorum = start(dir.path()).await;
     assert_eq!(quorum.image().feature_level("metadata.version"), 30);
     assert!(self::contents(&quorum.image()).contains(&credential("alice")));

@@ -18,6 +18,7 @@ fn write_like_kafka(dir: &Path) {
         vec![topic(3), begin(), topic(4)],
     ];
     let mut base_offset = 1;
+
     for records in batches {
         let mut batch = BatchBuilder::new(Compression::None)
             .base_offset(Offset(base_offset))
@@ -34,6 +35,7 @@ fn write_like_kafka(dir: &Path) {
         }
         log.extend_from_slice(&batch.build());
     }
+
     log.extend_from_slice(&[0; 30]);
     fs::create_dir(log_dir(dir)).unwrap();
     fs::write(log_dir(dir).join("00000000000000000000.log"), log).unwrap();
@@ -79,10 +81,12 @@ async fn what_is_damaged_of_kafkas_is_not_taken_for_less() {
             .map(|topic| topic.name.to_string())
             .collect::<Vec<_>>()
     };
+
     let records = [bootstrap(&[]), vec![topic(7), topic(8)]].concat();
     let whole = snapshot::encode_kafkas(0, None, &records).unwrap();
     let mut flipped = whole.to_vec();
     flipped[whole.len() / 2] ^= 1;
+
     let log = "00000000000000000000.log";
     let checkpoint = "00000000000000000006-0000000001.checkpoint";
     type Case<'a> = (&'a str, &'a [u8], bool, Result<&'a [&'a str], &'a str>);
@@ -121,12 +125,14 @@ async fn what_is_damaged_of_kafkas_is_not_taken_for_less() {
             Err("neither its log nor a snapshot can be read"),
         ),
     ];
+
     for (what, contents, with_log, expected) in cases {
         let dir = tempfile::tempdir().unwrap();
         write_like_kafka(dir.path());
         if !with_log {
             fs::remove_file(log_dir(dir.path()).join(log)).unwrap();
         }
+
         fs::write(log_dir(dir.path()).join(checkpoint), contents).unwrap();
         match (Quorum::start(config(dir.path())).await, expected) {
             (Ok(quorum), Ok(expected)) => {
@@ -161,6 +167,7 @@ async fn a_log_of_kafkas_that_lacks_its_beginning_is_refused() {
     let second = lengths[0] + lengths[1];
     fs::write(&first, &log[..lengths[0]]).unwrap();
     fs::write(&later, &log[second..]).unwrap();
+
     let refused = Quorum::start(config(dir.path())).await.unwrap_err();
     let why = std::error::Error::source(&refused).unwrap().to_string();
     let place = format!(
@@ -184,6 +191,7 @@ async fn what_cannot_be_adopted_stays_as_it_is() {
     };
     let kafkas = tempfile::tempdir().unwrap();
     write_like_kafka(kafkas.path());
+
     let formatted = tempfile::tempdir().unwrap();
     bootstrap::write_records(formatted.path(), &bootstrap(&[])).unwrap();
     for dir in [kafkas.path(), formatted.path()] {
@@ -224,6 +232,7 @@ async fn what_is_aside_is_not_read_again() {
     .unwrap();
     start(dir.path()).await.shutdown().await;
     fs::remove_dir_all(log_dir(dir.path())).unwrap();
+
     let refused = Quorum::start(config(dir.path())).await.unwrap_err();
     assert!(
         matches!(&refused, Error::OtherVoters { dir, .. } if *dir == aside),
@@ -244,6 +253,7 @@ async fn a_log_that_kafka_went_on_with_is_taken_over() {
         let epoch = quorum.image().epoch();
         quorum.shutdown().await;
         drop(quorum);
+
         let log = files(dir.path(), ".log").pop().unwrap();
         let mut bytes = fs::read(&log).unwrap();
         let value = metadata::record::encode(&topic(2 * round + 1)).unwrap();
@@ -260,6 +270,7 @@ async fn a_log_that_kafka_went_on_with_is_taken_over() {
         fs::write(&log, bytes).unwrap();
         fs::write(log.with_extension("index"), b"").unwrap();
     }
+
     let quorum = start(dir.path()).await;
     let found: Vec<_> = quorum
         .image()
@@ -268,6 +279,7 @@ async fn a_log_that_kafka_went_on_with_is_taken_over() {
         .collect();
     assert_eq!(found, expected);
     quorum.shutdown().await;
+
     for number in 1..=3 {
         // Kafka passes over a folder with such a name, and stops at any other.
         assert!(
@@ -307,6 +319,7 @@ async fn offsets_and_epochs_go_on_from_kafkas() {
         })
     };
     write_checkpoint_like_kafka(dir.path(), None, &[broker(4000)]);
+
     for epoch in [8, 9] {
         let quorum = start(dir.path()).await;
         let image = quorum.image();
@@ -340,6 +353,7 @@ async fn a_log_of_kafkas_keeps_its_kraft_version_until_that_is_raised() {
         .map(|key| (*key, raft_types::Voter::default()))
         .collect();
     let membership = raft_types::Membership::new(vec![keys], nodes).unwrap();
+
     for (voters, expected) in [
         (None, VoterSet::InSettings),
         (Some(&membership), VoterSet::Dynamic),
@@ -365,6 +379,7 @@ async fn a_log_of_kafkas_keeps_its_kraft_version_until_that_is_raised() {
             quorum.shutdown().await;
             assert_eq!(in_log(), [voters.is_some(); 2]);
         }
+
         let quorum = start(dir.path()).await;
         quorum.record_static_voter().await.unwrap();
         quorum.shutdown().await;
@@ -391,6 +406,7 @@ async fn kafka_is_told_where_the_controller_listens() {
     assert_eq!(quorum.describe().voters[0].endpoints, []);
     quorum.shutdown().await;
     drop(quorum);
+
     let moved = vec![VoterEndpoint {
         port: 1234,
         ..endpoint()
@@ -416,6 +432,7 @@ async fn kafka_reads_who_votes() {
     let quorum = start(dir.path()).await;
     quorum.snapshot_now().await.unwrap();
     quorum.shutdown().await;
+
     let directory = config(dir.path()).directory_id;
     let voter = [
         &[0, 0, 2, 0, 0, 0, 1][..],
@@ -424,6 +441,7 @@ async fn kafka_reads_who_votes() {
         &9093u16.to_be_bytes(),
         &[0, 0, 0, 0, 1, 0, 0, 0],
     ];
+
     for suffix in [".log", ".checkpoint"] {
         let contents: Vec<u8> = files(dir.path(), suffix)
             .iter()
@@ -439,6 +457,7 @@ async fn kafka_reads_who_votes() {
                 }
             }
         }
+
         let mut value =
             |control: records::ControlType| found.remove(&control.to_key()[..]).unwrap();
         assert_eq!(
@@ -468,6 +487,7 @@ async fn what_an_earlier_release_put_aside_gets_a_better_name() {
     start(dir.path()).await.shutdown().await;
     let kafkas = tempfile::tempdir().unwrap();
     write_like_kafka(kafkas.path());
+
     let level = protocol::metadata_records::FeatureLevelRecord {
         name: "group.version".into(),
         feature_level: 1,
@@ -479,6 +499,7 @@ async fn what_an_earlier_release_put_aside_gets_a_better_name() {
         snapshot,
     )
     .unwrap();
+
     let aside = dir.path().join("__cluster_metadata-0.kafka");
     fs::rename(log_dir(kafkas.path()), &aside).unwrap();
     for _ in 0..2 {
@@ -488,6 +509,7 @@ async fn what_an_earlier_release_put_aside_gets_a_better_name() {
         assert_eq!(quorum.image().topics().count(), 0);
         quorum.shutdown().await;
     }
+
     assert!(
         !aside.exists()
             && dir

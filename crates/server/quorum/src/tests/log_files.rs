@@ -15,6 +15,7 @@ async fn a_torn_tail_is_cut_at_every_byte_of_the_last_batch() {
     let log = files(dir.path(), ".log").pop().unwrap();
     let whole = fs::metadata(&log).unwrap().len();
     commit(&quorum, vec![topic(2), topic(3)]).await;
+
     let with_last = quorum.image();
     quorum.shutdown().await;
     let end = fs::metadata(&log).unwrap().len();
@@ -29,6 +30,7 @@ async fn a_torn_tail_is_cut_at_every_byte_of_the_last_batch() {
             .unwrap()
             .set_len(length)
             .unwrap();
+
         let expected = if length == end { &with_last } else { &before };
         assert_eq!(
             log_end(copy.path()).unwrap(),
@@ -39,6 +41,7 @@ async fn a_torn_tail_is_cut_at_every_byte_of_the_last_batch() {
             fs::metadata(&log).unwrap().len(),
             if length == end { end } else { whole }
         );
+
         if length % 32 == 0 || length == end {
             // And the whole quorum goes on from there.
             let quorum = start(copy.path()).await;
@@ -58,9 +61,11 @@ async fn only_what_was_never_flushed_is_cut_off() {
     let log = files(dir.path(), ".log").pop().unwrap();
     let last = fs::metadata(&log).unwrap().len() as usize;
     commit(&quorum, vec![topic(2)]).await;
+
     let end = quorum.image().next_offset();
     quorum.shutdown().await;
     let bytes = fs::read(&log).unwrap();
+
     // The body of the last batch is damaged; the flushed offset says whether a crash can have done it.
     for (flushed, expected) in [
         (Some(before), Some(before)),
@@ -76,6 +81,7 @@ async fn only_what_was_never_flushed_is_cut_off() {
             Some(flushed) => set_flushed(&log_dir(copy.path()), flushed),
             None => fs::remove_file(log_dir(copy.path()).join(flushed_offset::FILE_NAME)).unwrap(),
         }
+
         match (log_end(copy.path()), expected) {
             (Ok(end), Some(expected)) => assert_eq!(end, expected),
             (Err(error), None) => {
@@ -90,6 +96,7 @@ async fn only_what_was_never_flushed_is_cut_off() {
             (found, expected) => panic!("{found:?} instead of {expected:?}", found = found.is_ok()),
         }
     }
+
     // With nothing known, a batch behind the damage shows that it is no torn end; an orderly stop says so as well.
     let copy = copy(dir.path());
     fs::remove_file(log_dir(copy.path()).join(flushed_offset::FILE_NAME)).unwrap();
@@ -101,6 +108,7 @@ async fn only_what_was_never_flushed_is_cut_off() {
     fs::write(&path, &bytes[..bytes.len() - 1]).unwrap();
     assert!(RecoveredLog::read(&OsFileSystem, &log_dir(copy.path()), None, true).is_err());
     assert!(RecoveredLog::read(&OsFileSystem, &log_dir(copy.path()), None, false).is_ok());
+
     for garbage in [
         &[0; 1][..],
         &[0; 5000],

@@ -80,6 +80,7 @@ async fn check(log: &mut LogStore, model: &Model) {
         model.anchor.map(|anchor| anchor.last_log_id)
     );
     assert_eq!(log.log_end_offset(), model.next_offset);
+
     let entries = log.try_get_log_entries(..).await.unwrap();
     let expected: Vec<_> = model.entries[model.purged..]
         .iter()
@@ -100,6 +101,7 @@ async fn play(dir: &Path, steps: Vec<Step>) {
     };
     let mut log = open(None);
     let mut model = Model::default();
+
     for step in steps {
         match step {
             Step::Append { new_term, records } => {
@@ -167,6 +169,7 @@ async fn a_segment_that_a_snapshot_reaches_into_is_closed() {
         directory: Uuid::from_u128(1),
     };
     log.save_vote(&Vote::new_committed(1, key)).await.unwrap();
+
     let ids: Vec<_> = (0..3).map(|_| model.make(1)).collect();
     log.blocking_append(ids.clone()).await.unwrap();
     log.purge(ids[1].log_id).await.unwrap();
@@ -202,6 +205,7 @@ async fn another_controllers_snapshot_takes_the_place_of_the_log() {
         .await
         .unwrap();
     log.close().await;
+
     let anchor = Anchor {
         last_log_id: log_id(2, 50),
         end_offset: Offset(30),
@@ -213,6 +217,7 @@ async fn another_controllers_snapshot_takes_the_place_of_the_log() {
         log.blocking_append([next]).await.unwrap();
         log.close().await;
     }
+
     assert_eq!(
         crate::segments::list(&OsFileSystem, dir.path()).unwrap(),
         [Offset(30)]
@@ -234,6 +239,7 @@ async fn an_append_to_several_segments_survives_a_crash() {
         directory: Uuid::from_u128(1),
     };
     log.save_vote(&Vote::new_committed(1, key)).await.unwrap();
+
     let entries: Vec<_> = (0..20).map(|_| model.make(2)).collect();
     log.blocking_append(entries).await.unwrap();
     assert!(crate::segments::list(&disk, dir).unwrap().len() > 3);

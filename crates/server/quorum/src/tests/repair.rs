@@ -84,6 +84,7 @@ async fn damaged_voters_wait_for_the_one_that_has_the_log() {
     for id in ALL {
         cluster.stop(id).await;
     }
+
     for id in [1, 2] {
         inflict(&cluster.disk(id), (".log", Harm::Changed));
         cluster.open(id).await;
@@ -91,6 +92,7 @@ async fn damaged_voters_wait_for_the_one_that_has_the_log() {
         cluster.stop(id).await;
         cluster.open(id).await;
     }
+
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert!(!cluster.member(1).is_leader() && !cluster.member(2).is_leader());
     cluster.open(3).await;
@@ -111,6 +113,7 @@ async fn the_scrubber_repairs_the_log_of_a_sole_voter() {
         let cluster = used(&[1]).await;
         assert!(!cluster.member(1).scrub().await.unwrap());
         inflict(&cluster.disk(1), case);
+
         // The log still has all that the only snapshot had.
         let is_damage = !matches!(case, (".checkpoint", Harm::Removed));
         assert_eq!(

@@ -7,6 +7,7 @@ async fn a_new_cluster_has_its_bootstrap_records_and_a_leader() {
     let started = Instant::now();
     let quorum = start(dir.path()).await;
     println!("leading after {:?}", started.elapsed());
+
     let image = quorum.image();
     assert_eq!(image.feature_level("metadata.version"), 30);
     assert_eq!(image.feature_level("transaction.version"), 2);
@@ -30,6 +31,7 @@ async fn what_was_answered_is_there_after_a_restart() {
     let quorum = start(dir.path()).await;
     commit(&quorum, vec![topic(1), topic(2)]).await;
     commit(&quorum, vec![setting("a", "1")]).await;
+
     let before = quorum.image();
     quorum.shutdown().await;
     drop(quorum);
@@ -59,6 +61,7 @@ async fn what_was_answered_survives_a_kill_at_any_moment() {
             killed.push((copy(dir.path()), contents(&quorum.image())));
         }
     }
+
     for (copy, expected) in killed {
         let quorum = start(copy.path()).await;
         assert_eq!(contents(&quorum.image()), expected);

@@ -29,6 +29,7 @@ fn run_short(disk: &MemoryFileSystem, errno: i32) {
             (Operation::Write, ".part"),
         ],
     };
+
     for &(operation, suffix) in operations {
         disk.inject(Fault {
             operation,
@@ -57,18 +58,21 @@ async fn a_shortage_refuses_what_is_new_and_nothing_else() {
         for number in 0..5 {
             create(&quorum, number).await.unwrap();
         }
+
         run_short(&disk, errno);
         for number in 5..8 {
             let refused = create(&quorum, number).await.unwrap_err();
             assert!(refused.to_string().contains(why), "{refused}");
             assert_eq!(refused.code(), ErrorCode::KAFKA_STORAGE_ERROR);
         }
+
         // What makes room, and what costs no room to speak of.
         let removal = RemoveTopicRecord {
             topic_id: Uuid::from_u128(1000),
         }
         .into();
         commit(&quorum, vec![removal, setting("retention.ms", "1")]).await;
+
         let refused = quorum.snapshot_now().await.unwrap_err();
         assert!(refused.to_string().contains(why), "{refused}");
         let of_snapshot =
@@ -77,6 +81,7 @@ async fn a_shortage_refuses_what_is_new_and_nothing_else() {
         disk.repair();
         create(&quorum, 9).await.unwrap();
         quorum.snapshot_now().await.unwrap();
+
         let expected = contents(&quorum.image());
         quorum.shutdown().await;
         drop(quorum);
@@ -101,17 +106,21 @@ async fn an_append_waits_for_room() {
         };
         let mut log = open_log_on(&host, dir, None, 1 << 20).unwrap();
         log.blocking_append([entry(0)]).await.unwrap();
+
         let read = || disk.read(&dir.join("00000000000000000000.log")).unwrap();
         let whole = read();
         let writes = disk.writes();
         disk.limit_space(Some(disk.used_bytes() + 10));
+
         let mut more = log.clone();
         let waiting = tokio::spawn(async move { more.blocking_append([entry(1)]).await });
+
         // It takes a part, and gives it back.
         while disk.writes() < writes + 2 || read() != whole {
             assert!(!waiting.is_finished());
             tokio::task::yield_now().await;
         }
+
         disk.limit_space(None);
         tokio::time::timeout(Duration::from_secs(60), waiting)
             .await

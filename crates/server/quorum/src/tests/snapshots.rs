@@ -8,6 +8,7 @@ async fn two_snapshots_stand_for_the_log_before_them() {
     commit(&quorum, (0..50).map(topic).collect()).await;
     let covered = quorum.image();
     quorum.snapshot_now().await.unwrap();
+
     let names: Vec<_> = files(dir.path(), ".checkpoint");
     let expected = format!(
         "{:020}-{:010}.checkpoint",
@@ -20,6 +21,7 @@ async fn two_snapshots_stand_for_the_log_before_them() {
         1,
         "should the only snapshot be damaged"
     );
+
     // Nothing after the snapshot.
     let killed = copy(dir.path());
     let again = start(killed.path()).await;
@@ -29,6 +31,7 @@ async fn two_snapshots_stand_for_the_log_before_them() {
         "offsets go on"
     );
     again.shutdown().await;
+
     // Something after it, and then more.
     for (number, snapshots) in [(100, 2), (101, 2), (102, 2)] {
         commit(&quorum, vec![topic(number)]).await;
@@ -57,10 +60,12 @@ async fn a_crash_between_snapshot_and_purge_is_harmless() {
     commit(&quorum, vec![topic(1)]).await;
     quorum.snapshot_now().await.unwrap();
     commit(&quorum, vec![topic(2)]).await;
+
     let before_snapshot = copy(dir.path());
     quorum.snapshot_now().await.unwrap();
     let expected = contents(&quorum.image());
     quorum.shutdown().await;
+
     // The snapshot is there and the log that it stands for is too.
     let checkpoint = files(dir.path(), ".checkpoint").pop().unwrap();
     let both = log_dir(before_snapshot.path());
@@ -82,6 +87,7 @@ async fn the_older_snapshot_and_the_log_stand_in_for_a_damaged_one() {
         commit(&quorum, vec![topic(number)]).await;
         quorum.snapshot_now().await.unwrap();
     }
+
     commit(&quorum, vec![topic(3)]).await;
     let expected = contents(&quorum.image());
     quorum.shutdown().await;
@@ -94,6 +100,7 @@ async fn the_older_snapshot_and_the_log_stand_in_for_a_damaged_one() {
     let [older, newer] = &files(dir.path(), ".checkpoint")[..] else {
         panic!("two are kept")
     };
+
     flip(newer);
     let one_damaged = copy(dir.path());
     for _ in 0..2 {
@@ -101,6 +108,7 @@ async fn the_older_snapshot_and_the_log_stand_in_for_a_damaged_one() {
         assert_eq!(contents(&again.image()), expected);
         again.shutdown().await;
     }
+
     assert_eq!(files(one_damaged.path(), ".checkpoint.damaged").len(), 1);
     // Without either there is nothing else: refuse, and do not begin an empty cluster.
     flip(older);
@@ -121,6 +129,7 @@ async fn no_flipped_bit_of_a_snapshot_changes_what_it_says() {
     commit(&quorum, vec![topic(1), setting("a", "1")]).await;
     quorum.snapshot_now().await.unwrap();
     quorum.shutdown().await;
+
     let (expected, contents) = checkpoints::load(&OsFileSystem, &log_dir(dir.path()))
         .unwrap()
         .newest
@@ -150,6 +159,7 @@ async fn snapshots_are_taken_when_enough_time_has_passed() {
     .await
     .unwrap();
     let begun = Instant::now();
+
     while files(dir.path(), ".checkpoint").is_empty() {
         assert!(
             begun.elapsed() < Duration::from_secs(60),
@@ -191,6 +201,7 @@ fn unclean_elections_outlive_the_snapshots_of_voters_and_brokers() {
         };
         image.add_unclean_election(base::TopicId(Uuid::from_u128(1000)), 2, election);
     }
+
     let elections: Vec<_> = image.all_unclean_elections().collect();
     assert_eq!(
         elections
@@ -199,6 +210,7 @@ fn unclean_elections_outlive_the_snapshots_of_voters_and_brokers() {
             .collect::<Vec<_>>(),
         [3, 4, 5, 6]
     );
+
     let key = VoterKey {
         id: NodeId(1),
         directory: Uuid::from_u128(0xd1),
@@ -215,6 +227,7 @@ fn unclean_elections_outlive_the_snapshots_of_voters_and_brokers() {
             last_membership,
         },
     };
+
     let of_voter = snapshot::decode(snapshot::encode(&written).unwrap()).unwrap();
     let id = checkpoints::SnapshotId {
         end_offset: Offset::ZERO,

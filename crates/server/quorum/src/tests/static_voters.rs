@@ -17,10 +17,12 @@ async fn upgraded() -> (Cluster, Quorum, i32) {
             .open_as(key(id).without_directory(), false, endpoint(id))
             .await;
     }
+
     cluster.ready(&ALL).await;
     for id in ALL {
         assert_eq!(restart(&cluster, id).await, key(id).without_directory());
     }
+
     cluster
         .agree(&ALL, cluster.commit(&ALL, vec![topic(1)]).await)
         .await;
@@ -67,8 +69,10 @@ async fn a_controller_is_added_with_the_key_that_it_runs_with() {
         if has_new_disk {
             cluster.add_disk(id);
         }
+
         let running = restart(&cluster, id).await;
         assert_eq!(running == key(id), has_new_disk);
+
         // The leader has not noticed the restart.
         leader.lost().forget(&key(id).without_directory());
         let added = leader.add_voter(key(id), vec![endpoint(id)]);

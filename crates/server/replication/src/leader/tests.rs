@@ -80,6 +80,7 @@ impl Case {
                 is_active,
             })
         };
+
         for (at, (ms, event, (high_watermark, propose))) in events.iter().enumerate() {
             let now = start + Duration::from_millis(*ms);
             let proposed = leader.proposed().cloned();
@@ -92,6 +93,7 @@ impl Case {
                 is_proven: true,
                 request: 0,
             };
+
             let progress = match *event {
                 Append(end) => leader.appended(Offset(end)),
                 Fetch(id, offset) => leader.fetched(&fetch(replica(id), offset), &brokers, now),
@@ -111,6 +113,7 @@ impl Case {
                 Refused => leader.refused(&proposed.expect("something is proposed")),
                 Decided(isr, eligible) => leader.decided(&partition(next_epoch.0, isr, eligible)),
             };
+
             let members = |change: IsrChange| {
                 change
                     .isr
@@ -147,6 +150,7 @@ fn a_record_is_committed_when_all_in_sync_replicas_have_it() {
         (0, Fetch(3, 11), (11, None)),
         (0, Fetch(3, 12), (12, None)),
     ]);
+
     let alone = Case {
         min_in_sync_replicas: 1,
         isr: &[1],
@@ -174,6 +178,7 @@ fn nothing_is_committed_below_the_minimum() {
         (0, Fetch(2, 13), (5, None)),
         (0, Agreed, (13, None)),
     ]);
+
     // A minimum above the number of replicas asks for all of them.
     Case {
         min_in_sync_replicas: 9,
@@ -200,6 +205,7 @@ fn a_follower_joins_when_it_has_all_that_is_committed_and_all_of_earlier_leaders
         (0, Fetch(2, 14), (14, None)),
         (0, Fetch(3, 14), (14, Some(&[1, 2, 3]))),
     ]);
+
     // The high watermark is behind the start of this leader's epoch, which is 10.
     let behind = Case {
         min_in_sync_replicas: 2,
@@ -226,6 +232,7 @@ fn only_a_live_registration_joins() {
         (0, Fetch(4, 12), (12, None)),
         (0, Append(14), (14, None)),
     ]);
+
     // What a broker had before its restart does not count.
     let pair = Case {
         min_in_sync_replicas: 2,
@@ -335,6 +342,7 @@ fn the_latest_offset_is_known_when_the_new_leader_has_caught_up_with_the_old() {
             is_active: true,
         })
     };
+
     for (offset, expected) in [(7, None), (9, None), (10, Some(Offset(10)))] {
         let fetch = FollowerFetch {
             from: replica(2),
@@ -373,6 +381,7 @@ fn a_proposal_names_the_registrations_that_have_fetched() {
         is_proven: true,
         request: 0,
     };
+
     let change = leader
         .fetched(&fetch, &brokers, now)
         .propose
@@ -406,6 +415,7 @@ fn followers_that_fetch_do_not_lead() {
     }
     .leader(start);
     assert!(!leader.all_fetched_since(start));
+
     for (id, ms, expected) in [(2, 6, false), (3, 6, false), (2, 7, false), (3, 8, true)] {
         let from = replica(id);
         let fetch = FollowerFetch {
@@ -422,6 +432,7 @@ fn followers_that_fetch_do_not_lead() {
             "after broker {id} at {ms}"
         );
     }
+
     assert!(!leader.all_fetched_since(at(6)));
     assert!(
         Case {
@@ -449,6 +460,7 @@ fn an_unproven_follower_does_not_count() {
             is_active: true,
         })
     };
+
     // The leader's log starts at 10, in epoch 4.
     let log = Epochs::new(&[(4, 10)], 10);
     let position = |log_start, last_epoch| FetchPosition {
@@ -457,6 +469,7 @@ fn an_unproven_follower_does_not_count() {
         log_start: Offset(log_start),
         last_epoch: Some(LeaderEpoch(last_epoch)),
     };
+
     for (position, joins) in [(position(0, 3), false), (position(10, 3), true)] {
         let fetch = leader
             .accept(replica(2), &position, &log)
@@ -498,6 +511,7 @@ fn deleted_records_are_gone_when_all_live_replicas_have_removed_them() {
             .map(|offset| offset.0)
     };
     assert_eq!((low(&leader, &[1]), low(&leader, &[1, 2])), (Some(7), None));
+
     for (id, log_start, expected) in [
         (2, 3, None),
         (3, 7, Some(3)),
@@ -529,6 +543,7 @@ fn consumers_read_from_in_sync_followers_that_have_the_record() {
         fenced: &[],
     }
     .leader(now);
+
     for id in [2, 3] {
         let fetch = FollowerFetch {
             from: replica(id),
@@ -539,6 +554,7 @@ fn consumers_read_from_in_sync_followers_that_have_the_record() {
         };
         let _ = leader.fetched(&fetch, &|_| None, now);
     }
+
     for (offset, expected) in [(3, &[][..]), (4, &[2]), (8, &[2]), (9, &[])] {
         let found: Vec<_> = leader
             .readable_at(Offset(offset))
@@ -558,6 +574,7 @@ fn an_overtaken_request_does_not_look_like_lost_records() {
         fenced: &[],
     }
     .leader(now);
+
     for (request, offset, is_removed) in
         [(1, 8, false), (2, 10, false), (1, 8, false), (3, 8, true)]
     {

@@ -134,11 +134,13 @@ impl Broker {
     ) -> Progress {
         self.image = image.clone();
         self.known_image = version;
+
         // Metadata from before the start may name the broker as a leader although it has lost its tail since.
         let knows_itself = image.broker(self.id).map(|broker| broker.epoch) == self.registration;
         let Some(partition) = partition_of(image).filter(|_| knows_itself) else {
             return Progress::default();
         };
+
         if !partition.replicas.contains(&self.id) {
             // It has moved away.
             self.role = Role::None;
@@ -146,6 +148,7 @@ impl Broker {
             self.has_lost_records = false;
             return Progress::default();
         }
+
         let decided = Partition {
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
@@ -153,12 +156,14 @@ impl Broker {
             isr: partition.isr.clone(),
             eligible_leader_replicas: Some(partition.eligible_leader_replicas.clone()),
         };
+
         if self.role.epoch() == Some(partition.leader_epoch) {
             return self
                 .leader_mut()
                 .map(|role| role.leader.decided(&decided))
                 .unwrap_or_default();
         }
+
         self.role = match partition.leader {
             None => Role::None,
             Some(leader) if leader == self.id => {
@@ -216,6 +221,7 @@ impl Broker {
         let Role::Leader(role) = &mut self.role else {
             return refused;
         };
+
         let log = &self.log;
         let fetch = match role.leader.accept(from, position, log) {
             Ok(fetch) => fetch,
@@ -231,6 +237,7 @@ impl Broker {
             }
             Err(Mismatch::FencedLeaderEpoch | Mismatch::UnknownLeaderEpoch) => return refused,
         };
+
         let image = &self.image;
         let brokers = |id| {
             let broker = image.broker(id)?;
@@ -239,6 +246,7 @@ impl Broker {
                 is_active: broker.is_active(),
             })
         };
+
         let brokers: &Brokers<'_> = &brokers;
         let progress = role.leader.fetched(&fetch, brokers, now);
         let records = log.read(position.offset, FETCH_RECORDS).to_vec();

@@ -91,11 +91,13 @@ impl Cluster {
             seen: BTreeSet::new(),
             trace: Vec::new(),
         };
+
         for at in 0..BROKERS.len() {
             cluster.start(at);
             cluster.learn_all(at);
             cluster.heartbeat(at);
         }
+
         cluster.controller.create_partition(&BROKERS[..3]);
         cluster
     }
@@ -158,6 +160,7 @@ impl Cluster {
         if !self.brokers[at].is_running() || !is_repaired {
             return;
         }
+
         let loses_power = self.random.percent(50) && self.others_are_complete(at);
         let broker = &mut self.brokers[at];
         broker.stop();
@@ -168,10 +171,12 @@ impl Cluster {
             broker.has_lost_records = true;
             self.seen.insert("power cut");
         }
+
         let checkpoint = self
             .random
             .between(broker.log.start(), broker.log.high_watermark());
         broker.log.forget_high_watermark(checkpoint);
+
         let id = broker.id;
         let end = broker.log.end();
         self.note(|| {
@@ -219,6 +224,7 @@ impl Cluster {
         let Some(epoch) = broker.registration else {
             return;
         };
+
         let beat = Heartbeat {
             broker: broker.id,
             epoch,
@@ -226,12 +232,14 @@ impl Cluster {
             want_fence: false,
             want_shutdown: broker.is_leaving,
         };
+
         let reply = self.controller.heartbeat(&beat, self.now);
         if broker.is_leaving && reply.should_shut_down {
             broker.stop();
             broker.log.sync();
             broker.previous_epoch = epoch;
             self.seen.insert("clean shutdown");
+
             let id = broker.id;
             self.note(|| format!("broker {id} has shut down"));
             let image = self.controller.image();
@@ -265,6 +273,7 @@ impl Cluster {
         if !broker.is_running() {
             return;
         }
+
         let progress = broker.learn(&self.controller.images[version], version, self.now);
         if let Role::Leader(role) = &broker.role {
             let epoch = role.leader.partition().leader_epoch;
@@ -278,6 +287,7 @@ impl Cluster {
                 "two leaders in epoch {epoch}"
             );
         }
+
         let id = broker.id;
         self.note(|| format!("broker {id} learns metadata {version}"));
         self.carry_out(at, progress);
@@ -331,12 +341,14 @@ impl Cluster {
         let Role::Leader(role) = role else {
             panic!("only a leader commits")
         };
+
         log.set_high_watermark(high_watermark);
         let known = Offset(self.committed.len() as i64);
         if high_watermark > known {
             self.committed
                 .extend(log.read(known, (high_watermark - known) as usize));
         }
+
         let isr = &role.leader.partition().isr;
         assert!(
             isr.len() >= MIN_IN_SYNC_REPLICAS,
@@ -350,6 +362,7 @@ impl Cluster {
             );
             self.acknowledged += 1;
         }
+
         let id = *id;
         self.note(|| format!("broker {id} has committed all before {high_watermark}"));
     }
@@ -449,6 +462,7 @@ impl Cluster {
                 if was_moving && !self.controller.partition().is_reassigning() {
                     self.seen.insert("end of a reassignment");
                 }
+
                 let result = result.map(|partition| Decided {
                     leader_epoch: partition.leader_epoch,
                     partition_epoch: partition.partition_epoch,
@@ -495,6 +509,7 @@ impl Cluster {
         let Some(role) = self.brokers[at].leader_mut() else {
             return Progress::default();
         };
+
         match result {
             Ok(Decided {
                 leader_epoch,
@@ -556,8 +571,10 @@ impl Cluster {
             if is_in_sync && broker.is_running() && broker.registration == registered {
                 broker.has_lost_records = false;
             }
+
             let may_lead = is_in_sync || partition.eligible_leader_replicas.contains(&broker.id);
             let is_complete = may_lead && !broker.has_lost_records;
+
             // Consumers may see what is below a broker's high watermark. Whoever may lead next has all that is committed.
             let committed = Offset(self.committed.len() as i64);
             let end = if is_complete {
@@ -572,6 +589,7 @@ impl Cluster {
                 "broker {id} lacks committed records before {end} (complete: {is_complete}): {partition}"
             );
         }
+
         if partition.leader_recovery_state == LeaderRecoveryState::Recovering {
             self.seen.insert("last known leader");
         }
@@ -610,16 +628,19 @@ impl Cluster {
                 self.tick(at);
                 self.fetch(at);
             }
+
             while !self.network.is_empty() {
                 for message in std::mem::take(&mut self.network) {
                     self.deliver(message);
                 }
             }
+
             self.check();
             if self.is_settled() {
                 return;
             }
         }
+
         panic!(
             "the cluster does not recover: {}",
             self.controller.partition()
@@ -636,6 +657,7 @@ impl Cluster {
             .expect("there is a replica")
             .log
             .end();
+
         // The end of a reassignment begins a new epoch, of which the leader must know.
         let newest = self.controller.images.len() - 1;
         let is_complete = |broker: &Broker| {

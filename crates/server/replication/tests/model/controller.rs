@@ -107,6 +107,7 @@ impl Controller {
             directories: vec![DirectoryId(Uuid::from_u128(1000 + id.0 as u128))],
             previous_epoch,
         };
+
         let decision = controller::register_broker(self.image(), CLUSTER, &request, false);
         self.commit(decision.expect("the registration is in order"))
             .epoch
@@ -202,6 +203,7 @@ fn check_change(before: &MetadataImage, after: &MetadataImage, records: &[Record
             "{old} became {new} by {records:?}"
         );
     }
+
     let eligible = &new.eligible_leader_replicas;
     assert!(
         new.leader.is_none_or(|leader| new.isr.contains(&leader)),
@@ -215,6 +217,7 @@ fn check_change(before: &MetadataImage, after: &MetadataImage, records: &[Record
         eligible.iter().all(|id| !new.isr.contains(id)),
         "in sync and eligible: {new}, {eligible:?}"
     );
+
     let enough = new.isr.len() >= MIN_IN_SYNC_REPLICAS;
     assert!(
         !enough || eligible.is_empty(),

@@ -246,6 +246,7 @@ mod tests {
             index_interval: ByteCount(10),
         };
         let large = limits(1000, 1 << 20);
+
         for (parts, limits, expected) in [
             (&[][..], large, 0),
             (&[(5000, 10)], large, 1),
@@ -269,6 +270,7 @@ mod tests {
                 base = end;
                 part
             });
+
             let parts = parts.collect::<Vec<_>>();
             assert_eq!(group(&parts, &limits), expected, "{parts:?}");
             for damaged in 0..parts.len() {

@@ -63,6 +63,7 @@ impl BatchFilter {
         };
         let gathered = gathered.ok()?;
         keys.touch(&gathered);
+
         let mut full_at = None;
         let mut insert = |record: KeyedRecord, key| {
             let counts = record.has_key && record.offset >= first_dirty;
@@ -76,6 +77,7 @@ impl BatchFilter {
         if is_long {
             self.visit(header, body, insert).ok()?;
         }
+
         self.gathered = gathered;
         full_at
     }
@@ -144,6 +146,7 @@ impl BatchFilter {
             kept.has_tombstone |= stays && !record.has_value;
             without_key += u64::from(!stays && !record.has_key);
         };
+
         if header.record_count > GATHERED_RECORDS {
             self.visit(header, body, choose)?;
         } else {
@@ -154,6 +157,7 @@ impl BatchFilter {
                 .for_each(|(key, record)| choose(*record, *key));
             self.gathered = gathered;
         }
+
         self.records_without_key += without_key;
         Ok(kept)
     }

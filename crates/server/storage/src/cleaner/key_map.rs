@@ -215,6 +215,7 @@ mod tests {
                     refused += 1;
                 }
             }
+
             assert_eq!(map.count, expected.len());
             assert_eq!(refused > 0, memory < 1 << 20);
             assert!(map.count as f64 <= memory as f64 / 16.0 * load_factor);

@@ -158,18 +158,21 @@ impl<'a> Output<'a> {
         if self.file.is_none() && self.aborted.len() == txn_bytes as usize {
             return Ok(None);
         }
+
         self.differ()?;
         self.write_pending(self.segment.size as usize)?;
         let file = self.file.as_ref().expect("it was opened above");
         file.sync()
             .map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
         self.segment.indexes.add_largest_time();
+
         let indexes = &self.segment.indexes;
         self.write_file(suffix::INDEX, &index::encode(&indexes.offsets))?;
         self.write_file(suffix::TIME_INDEX, &index::encode(&indexes.times))?;
         if !self.aborted.is_empty() {
             self.write_file(suffix::TXN_INDEX, &self.aborted)?;
         }
+
         self.segment.txn_index.extend(&self.aborted);
         Ok(Some(Closed::from_active(&self.segment, end, modified_ms)))
     }

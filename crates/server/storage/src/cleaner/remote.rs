@@ -98,6 +98,7 @@ impl RemoteRound {
             keeps_deletions: false,
             last_batches: HashMap::new(),
         };
+
         let mut kept = Vec::new();
         for batch in Batches::new(batches) {
             let batch = batch?;

@@ -33,10 +33,12 @@ pub(super) fn clean(
         truncations,
         keeps_deletions,
     } = candidate;
+
     // A record goes because of a newer one, which must survive a loss of power then.
     if log.flushed_offset() < cleanable.end {
         log.flush()?;
     }
+
     let mut round = Round {
         log,
         truncations: *truncations,
@@ -45,6 +47,7 @@ pub(super) fn clean(
         report: Report::default(),
     };
     round.prove_txn_indexes()?;
+
     let (keys, mapped_end) = round.map_keys(cleanable, limits)?;
     let rules = Rules {
         keys: &keys,
@@ -112,6 +115,7 @@ impl Round<'_> {
                 continue;
             }
             transactions.add(self.log.aborted_transactions(segment.base, segment.end)?);
+
             let file = self.open(&segment)?;
             let mut batches = HeaderScan::verifying(&*file, 0, segment.size).up_to(segment.end);
             while let Some((position, header)) = self.next(&mut batches, segment.base)? {
@@ -147,6 +151,7 @@ impl Round<'_> {
         let mut parts: Vec<_> = segments.iter().map(part).collect();
         let mut at = 0;
         let mut past = EarlierSegments::default();
+
         while at < segments.len() {
             let group = &segments[at..at + choice::group(&parts[at..], &limits)];
             let mut after = past.clone();
@@ -207,6 +212,7 @@ impl Round<'_> {
             }
             Err(error) => Err(error),
         };
+
         let replaced = match finished {
             Ok(Some(new)) => self.log.replace_segments(group, new, self.truncations)?,
             Ok(None) => true,
@@ -215,10 +221,12 @@ impl Round<'_> {
                 return Err(error);
             }
         };
+
         if !replaced {
             output::discard(files, first.base);
             return Err(Error::Disturbed);
         }
+
         self.count(
             group.iter().map(|segment| u64::from(segment.size)).sum(),
             bytes_after,
@@ -251,6 +259,7 @@ impl Round<'_> {
                 )?;
                 self.keep_pace(output.take_written())?;
             }
+
             if self.log.files().damaged.any_in(segment.base) {
                 return Ok(Some(i));
             }
@@ -270,6 +279,7 @@ impl Round<'_> {
         if let Kind::Control(TransactionEnd::AbortedWithBatches(transaction)) = &kind {
             output.add_aborted(transaction);
         }
+
         let outcome = self
             .filter
             .clean(header, body, kind, rules, past.has_unread);
@@ -307,6 +317,7 @@ impl Round<'_> {
             if self.log.truncations() != self.truncations {
                 return Err(Error::Disturbed);
             }
+
             match found {
                 Ok(found) => {
                     self.keep_pace(

@@ -57,6 +57,7 @@ impl Transactions {
             return false;
         }
         self.begin_up_to(header.last_offset());
+
         let aborted = self.aborted.get_mut(&header.producer_id);
         // If the marker of the aborted transaction is lost, this is one of a later transaction.
         match aborted.filter(|aborted| header.base_offset < aborted.transaction.last_offset) {
@@ -86,6 +87,7 @@ impl Transactions {
                 TransactionEnd::HasBatches
             };
         };
+
         let aborted = if marker.committed {
             None
         } else {
@@ -178,6 +180,7 @@ mod tests {
             end(&mut transactions, 1, 15, false),
             TransactionEnd::AbortedWithBatches(aborted(1, 10, 15))
         );
+
         // The next segment tells of one that is open.
         transactions.add([aborted(2, 11, 30)]);
         assert!(!transactions.note_data(&data(1, 16)));

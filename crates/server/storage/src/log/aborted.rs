@@ -87,6 +87,7 @@ impl Log {
                 .open_to_read(base, FileKind::TxnIndex)?
                 .read_at(&mut bytes, range.len(), range.start as u64)
                 .map_err(|error| self.files.failed(base, FileKind::TxnIndex, &error))?;
+
             if !digest.matches(range.start, &bytes) {
                 let path = self.files.path(base, suffix::TXN_INDEX);
                 let position = range.start as u64;
@@ -96,6 +97,7 @@ impl Log {
                     what: "the index has changed".to_owned(),
                 });
             }
+
             let entries = txn_index::decode(&bytes, base);
             if range.start == 0
                 || entries
@@ -172,6 +174,7 @@ impl Log {
         {
             return Ok(0);
         }
+
         let (removals, segment, end, derived) = self.undisturbed(|| {
             let removals = self.offsets.removals.load(Acquire);
             let (snapshots, segment, end) = {
@@ -187,8 +190,10 @@ impl Log {
             let derived = self.derive_aborted(&segment, &mut state)?;
             Ok((removals, segment, end, derived))
         })?;
+
         let writer = self.writer.lock();
         self.check_usable()?;
+
         // The index knows more than damaged batches do.
         if self.offsets.removals.load(Acquire) == removals
             && segment.base() == base
@@ -217,6 +222,7 @@ impl Log {
             if self.view.read().txn_index(base).trust != Trust::Outdated {
                 continue;
             }
+
             let snapshot = self.latest_snapshot(&writer.snapshots, base)?;
             let before = if snapshot.1 >= state.1 {
                 snapshot
@@ -263,6 +269,7 @@ impl Log {
             }
             producers.stable_below(end);
         }
+
         *from = self.end_of(wanted);
         Ok(aborted)
     }
@@ -280,6 +287,7 @@ impl Log {
         let Some((from, _)) = self.files.missing.first(end.plus(-1)) else {
             return Ok(Vec::new());
         };
+
         let from = from.max(last.map_or(segment.base(), |last| last.last_offset.next()));
         let (later, known_at) = self.latest_snapshot(&writer.snapshots, end)?;
         let open = producers.active().into_iter().filter_map(|producer| {

@@ -110,6 +110,7 @@ impl Log {
         let config = self.config();
         let mut group = Group::default();
         let mut results: Vec<Result<AppendInfo, Error>> = Vec::with_capacity(appends.len());
+
         // Which results stand and fall with the group.
         let mut in_group = Vec::new();
         let now_ms = appends.first().map_or(0, |append| append.now_ms);
@@ -119,6 +120,7 @@ impl Log {
                     self.write_group(&mut writer, &config, std::mem::take(&mut group), now_ms);
                 settle(&mut results, &mut in_group, &written);
             }
+
             let before = group.staged.len();
             let result = self.stage(&mut writer, &config, &mut group, &append);
             let repeats_staged = || {
@@ -131,6 +133,7 @@ impl Log {
             }
             results.push(result);
         }
+
         let written = self.write_group(&mut writer, &config, group, now_ms);
         settle(&mut results, &mut in_group, &written);
         results
@@ -199,6 +202,7 @@ impl Log {
                 segment_bytes,
             });
         }
+
         let latest = self.view.read().epochs.latest().max(writer.followed_epoch);
         if let Some(current) = latest.filter(|current| append.leader_epoch < *current) {
             return Err(Error::StaleLeaderEpoch {
@@ -206,6 +210,7 @@ impl Log {
                 current,
             });
         }
+
         let marker = read_marker(&header, || batch.body())?;
         if header.has_producer_id() {
             let check = match append.origin {
@@ -214,6 +219,7 @@ impl Log {
                     transaction_version: append.transaction_version,
                 },
             };
+
             if let Verdict::Duplicate(first) =
                 self.producers
                     .lock()
@@ -221,10 +227,12 @@ impl Log {
             {
                 return Ok(self.duplicate_info(config, &first));
             }
+
             if header.is_transactional() {
                 self.check_admission(&header, append)?;
             }
         }
+
         header.base_offset = group.end(self.log_end_offset());
         // A segment is as old as the times that are stored, whatever the producer said.
         let timed = stamped(header, config, append.now_ms);
@@ -233,12 +241,14 @@ impl Log {
         {
             self.roll_to(writer, header.base_offset, append.now_ms)?;
         }
+
         header.partition_leader_epoch = append.leader_epoch;
         let mut log_append_time_ms = records::NO_TIMESTAMP;
         if config.timestamp_type == TimestampType::LogAppendTime {
             header.set_log_append_time(append.now_ms, batch.body_slice());
             log_append_time_ms = append.now_ms;
         }
+
         let cached = keep(&header, &batch, append.retained_bytes);
         group.bytes += cached.size();
         group
@@ -288,10 +298,12 @@ impl Log {
                     end,
                 });
             }
+
             if self.needs_roll(config, group, &header, header.base_offset, now_ms) {
                 self.write_group(writer, config, std::mem::take(group), now_ms)?;
                 self.roll_to(writer, header.base_offset, now_ms)?;
             }
+
             let marker = read_marker(&header, || batch.body())?;
             let size = header.size_in_bytes();
             let bytes = batch.into_bytes();
@@ -329,8 +341,10 @@ impl Log {
                 aborted: None,
             };
         }
+
         let mut producers = self.producers.lock();
         let (completed, undo) = producers.apply(&header, marker);
+
         // The entry has the last stable offset of this moment. Later batches of the group can end other transactions.
         let aborted = completed
             .filter(|completed| !completed.committed)
@@ -362,6 +376,7 @@ impl Log {
                 view.active.txn_index.length(),
             )
         };
+
         let written = self
             .write_aborted(base, txn_bytes, &group)
             .and_then(|aborted| {
@@ -386,6 +401,7 @@ impl Log {
                 return Err(error);
             }
         };
+
         let bytes = group.bytes as u64;
         let messages = group.end(Offset::ZERO) - group.staged[0].header.base_offset;
         self.publish(config, group, &aborted);
@@ -411,11 +427,13 @@ impl Log {
             file.reserve(room.start, room.end - room.start);
             writer.reserved_end = room.end;
         }
+
         let mut buffers = Vec::with_capacity(group.staged.len() * 2);
         for staged in &group.staged {
             buffers.push(IoSlice::new(&staged.cached.head));
             buffers.extend(staged.cached.body.as_deref().map(IoSlice::new));
         }
+
         fs::write_all_at(&*file, &mut buffers, u64::from(position)).map_err(|error| {
             let failed = self.files.failed(base, FileKind::Log, &error);
             self.cut_off(&*file, base, position);
@@ -456,6 +474,7 @@ impl Log {
         if group.staged.iter().any(|staged| staged.undo.is_some()) {
             self.note_first_unstable(&self.producers.lock());
         }
+
         {
             let mut view = self.view.write();
             let view = &mut *view;
@@ -571,6 +590,7 @@ fn keep(header: &BatchHeader, batch: &RecordBatch, retained_bytes: usize) -> Cac
             retained: size,
         };
     }
+
     let head = Bytes::copy_from_slice(&header.to_bytes());
     let retained = retained_bytes.max(size) + HEADER_LEN;
     CachedBatch {

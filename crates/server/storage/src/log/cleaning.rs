@@ -66,17 +66,20 @@ impl Log {
             let last_stable_offset = self.last_stable_offset();
             let mut clean_bytes = 0;
             let mut dirty = Vec::new();
+
             // A log that moves has nothing to clean.
             let before = if self.is_moving.load(Acquire) {
                 Offset::ZERO
             } else {
                 Offset::MAX
             };
+
             for segment in self.closed_segments(before) {
                 if segment.end <= first_dirty {
                     clean_bytes += u64::from(segment.size);
                     continue;
                 }
+
                 let largest = segment.largest(&self.files)?;
                 let first_timestamp = if with_first_times {
                     segment.first_timestamp(&self.files)?
@@ -91,6 +94,7 @@ impl Log {
                     first_timestamp,
                 });
             }
+
             Ok(LogFacts {
                 first_dirty,
                 last_stable_offset,
@@ -147,12 +151,14 @@ impl Log {
         {
             return Ok(false);
         }
+
         if self.is_tiered()
             || self.pinned_from().is_some()
             || old.iter().any(|segment| self.files.is_pinned(segment.base))
         {
             return Ok(false);
         }
+
         self.leave_write_ahead_log(new.base..=old.last().map_or(new.base, |last| last.base))?;
         self.remove_snapshots_before(new.end);
         self.withdraw_manifest(&flush)?;
@@ -196,12 +202,14 @@ impl Log {
             }
             view.closed.insert(base, Arc::new(new));
         }
+
         // It may have aborted records that the transaction index no longer tells of.
         self.tail.forget_before(end);
         for segment in old {
             // Who reads one of them has its file open.
             self.files.discard(segment.base, 0)?;
         }
+
         FILES
             .iter()
             .try_for_each(|kind| self.rename_if_exists(base, kind, suffix::SWAP, ""))

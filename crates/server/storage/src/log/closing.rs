@@ -45,6 +45,7 @@ pub(crate) fn close_all(
     if changed < MIN_LOGS_FOR_ONE_SYNC || !sync_all(directory)? {
         return try_each(logs, threads, Log::close);
     }
+
     let unsynced = Mutex::new(Vec::new());
     let written = try_each(ends, threads, |(log, end)| {
         log.close_unsynced(end).map(|log| unsynced.lock().push(log))
@@ -96,6 +97,7 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check_usable()?;
         self.closed.store(true, Release);
+
         // The records are on the disk, unless some have come since. But only a file itself is sure to report that a write of it has failed.
         let is_synced = self.end_and_truncations() == synced;
         self.sync_segments_by(self.unsynced(), |file| {
@@ -105,6 +107,7 @@ impl Log {
                 file.sync()
             }
         })?;
+
         let has_new_epochs = self.write_checkpoint_unsynced(&mut writer)?;
         self.release_files(&mut writer)?;
         Ok(UnsyncedLog {

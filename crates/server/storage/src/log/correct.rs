@@ -20,6 +20,7 @@ impl Log {
         if self.files.damaged.end_of(base, position).is_some() {
             return Ok(false);
         }
+
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let batch = whole_batch(&*file, position, u32::MAX);
         if batch
@@ -28,12 +29,14 @@ impl Log {
         {
             return Ok(false);
         }
+
         // Nothing is truncated meanwhile.
         let _writer = self.writer.lock();
         let segment = self.view.read().segment_at(base);
         if segment.base() != base {
             return Ok(true);
         }
+
         let file = self.files.log_file(base)?;
         let before = self.last_indexed(&segment, position.saturating_sub(1), Offset::MAX)?;
         let from = before.map_or(0, |entry| entry.position);
@@ -43,6 +46,7 @@ impl Log {
             .next_sound(&self.files, base)?
             .is_some_and(|(found, _)| found < position)
         {}
+
         Ok(self.files.damaged.end_of(base, position).is_none()
             && self.files.damaged.allow_retry(base, position))
     }

@@ -85,6 +85,7 @@ impl Log {
             // The headers may have come from the disk, and more with them.
             self.checked.forget(&file);
         }
+
         if first.size_in_bytes() > read.max_bytes {
             self.check_long_batch(&*file, base, position)?;
         }
@@ -220,6 +221,7 @@ impl Log {
             Damage::Order => self.find_disorder(records),
             Damage::Cut => self.find_cut(records),
         };
+
         let noted = match self.correct_header(&error) {
             Ok(false) => self.files.note_damage(&error, 0),
             corrected => corrected,
@@ -284,6 +286,7 @@ impl Log {
             let ahead = records.len().min(READ_AHEAD) as u64;
             records.file.read_ahead(u64::from(position), ahead);
         }
+
         let count = records
             .file
             .read_into(buffer, u64::from(position))

@@ -193,6 +193,7 @@ impl Log {
             self.directory().flushed(begun.elapsed());
             self.offsets.synced.store(end.0, Release);
         }
+
         self.set_flushed(end, end_position);
         Ok(())
     }
@@ -235,6 +236,7 @@ impl Log {
         let recovery_point = self.recovery_point();
         let mut view = self.view.write();
         view.active.indexes.add_largest_time();
+
         let mut unsynced = Vec::new();
         for segment in view
             .closed
@@ -248,6 +250,7 @@ impl Log {
             ]);
             unsynced.extend((segment.txn_bytes() > 0).then_some((segment.base, suffix::TXN_INDEX)));
         }
+
         let has_new_markers = view.active.txn_index.length() > 0 && end > recovery_point;
         unsynced.extend(has_new_markers.then_some((view.active.base, suffix::TXN_INDEX)));
         Checkpoint {
@@ -272,6 +275,7 @@ impl Log {
             epochs,
             snapshot,
         } = checkpoint;
+
         let directory = self.directory();
         let mut has_new_names = !unsynced.is_empty();
         if indexes.offsets.len() > written.offsets || indexes.times.len() > written.times {
@@ -287,12 +291,14 @@ impl Log {
                 view.active.written = written;
             }
         }
+
         for (base, kind) in unsynced {
             directory.sync_if_exists(&self.files.path(base, kind))?;
         }
         if let Some(epochs) = epochs {
             self.write_changed_epochs(&epochs, end)?;
         }
+
         if let Some(snapshot) = snapshot {
             has_new_names = true;
             let path = self.files.path(end, suffix::SNAPSHOT);
@@ -300,6 +306,7 @@ impl Log {
                 .map_err(|error| directory.failed(&path, &error))?;
             self.writer.lock().snapshots.insert(end.0);
         }
+
         if has_new_names {
             self.sync_folder()?;
         }
@@ -324,6 +331,7 @@ impl Log {
             snapshot,
             ..
         } = self.checkpoint(writer);
+
         let directory = self.directory();
         let write = |path: &Path, content: &[u8]| {
             fs::write_unsynced(&*directory.fs, path, content)
@@ -335,12 +343,14 @@ impl Log {
             write(&self.files.path(end, suffix::SNAPSHOT), &snapshot)?;
             writer.snapshots.insert(end.0);
         }
+
         let Some((epochs, _)) = epochs.map(|epochs| self.epochs_with_records(epochs, end)) else {
             return Ok(false);
         };
         if self.file_has_epochs(&epochs)? {
             return Ok(false);
         }
+
         write(
             &fs::temporary_path(&self.files.named(names::LEADER_EPOCHS)),
             epochs.encode().as_bytes(),
@@ -394,6 +404,7 @@ impl Log {
                 .map(|base| base.0)
                 .collect()
         };
+
         let passed: Vec<_> = writer
             .snapshots
             .range(..latest.0)

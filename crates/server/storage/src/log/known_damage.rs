@@ -66,6 +66,7 @@ impl Log {
             self.known_damage.lock().set_aside =
                 set_aside.map(|entry| (entry.name, entry.length)).collect();
         }
+
         if has_file {
             let path = self.files.named(names::DAMAGED_BATCHES);
             let content = self.directory().fs.read(&path).unwrap_or_default();
@@ -93,6 +94,7 @@ impl Log {
                 return Ok(());
             }
         }
+
         let mut gaps = Vec::new();
         let mut text = String::new();
         for (base, position) in self.files.damaged.all() {
@@ -105,6 +107,7 @@ impl Log {
                 gaps.push(gap);
             }
         }
+
         let is_written = {
             let mut known = self.known_damage.lock();
             (known.as_of, known.gaps) = (as_of, gaps);
@@ -151,6 +154,7 @@ impl Log {
             if segment.base() != base || position >= segment.size() {
                 return Ok(None);
             }
+
             // Before all damage, so that the scan knows the offset at which it begins.
             let mut before = position;
             let start = loop {
@@ -161,12 +165,14 @@ impl Log {
                     _ => break start,
                 }
             };
+
             let file = self.files.open_to_read(base, FileKind::Log)?;
             let end = self.end_of(&segment);
             let mut batches = HeaderScan::new(&*file, start, segment.size())
                 .up_to(end)
                 .checking_crc();
             let mut from = base;
+
             loop {
                 match batches.next(&self.files, base)? {
                     Some((at, header)) if at <= position => from = header.next_offset(),

@@ -28,6 +28,7 @@ impl LastCheckpoint {
     pub(super) fn read(files: &Files, open: &OpenLog, listing: &Listing) -> Result<Self, Error> {
         let (manifest, ends) = read_manifest(files, open, listing)?;
         let first_segment = listing.segments.first().map(|first| first.base);
+
         // What Kafka would take for the start.
         let claimed = open.log_start_offset.max(first_segment).unwrap_or_default();
         let (epochs, start) = match &manifest {
@@ -46,6 +47,7 @@ impl LastCheckpoint {
                 (epochs, start)
             }
         };
+
         if let Some((start, wrong)) = start
             .zip(open.log_start_offset)
             .filter(|(start, other)| start < other)
@@ -56,6 +58,7 @@ impl LastCheckpoint {
                 &format!("starts at {start}, and not at {wrong}"),
             );
         }
+
         match &manifest {
             Some(manifest) if open.clean => files.missing.add_all(&manifest.missing),
             _ => {
@@ -67,6 +70,7 @@ impl LastCheckpoint {
                     .for_each(|manifest| files.missing.add_all(&manifest.missing));
             }
         }
+
         Ok(Self {
             manifest,
             ends,
@@ -96,6 +100,7 @@ fn read_manifest(
             .unwrap_or_default(),
         manifest: None,
     };
+
     if listing.length_of(names::MANIFEST).is_none() {
         return Ok((None, ends));
     }
@@ -105,6 +110,7 @@ fn read_manifest(
     if ends.is_manifest_current() {
         return Ok((manifest, ends));
     }
+
     if manifest.is_none() && open.clean {
         report(
             &path,
@@ -112,6 +118,7 @@ fn read_manifest(
             "the manifest does not match its checksum and is made anew",
         );
     }
+
     remove(&files.directory, &path)?;
     Ok((None, ends))
 }
@@ -161,6 +168,7 @@ fn read_epochs(
                 .was_flushed(Offset::ZERO);
         return Ok((!is_damaged).then(LeaderEpochs::default));
     }
+
     let epochs = LeaderEpochs::decode(&String::from_utf8_lossy(&content));
     if let Err(checkpoint::Damage { position, why }) = &epochs {
         report(

@@ -53,6 +53,7 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             .map_err(|error| directory.failed(&folder, &error))
     };
     let mut entries = list()?;
+
     if finish_swaps(directory, &folder, &entries)? {
         directory
             .fs
@@ -60,6 +61,7 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             .map_err(|error| directory.fatal(&folder, &error))?;
         entries = list()?;
     }
+
     let mut segments = BTreeMap::new();
     let mut others = Vec::new();
     let mut snapshots = BTreeSet::new();
@@ -71,6 +73,7 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             length: entry.length,
             modified_ms: entry.modified_ms,
         };
+
         match kind {
             suffix::LOG => {
                 segments.insert(
@@ -87,6 +90,7 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             _ => {}
         }
     }
+
     let mut orphans = BTreeSet::new();
     let mut txn_indexes = BTreeSet::new();
     for (offset, kind, listed) in others {
@@ -100,6 +104,7 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             (None, _) => drop(orphans.insert(Offset(offset))),
         }
     }
+
     let segments = segments.into_values().collect();
     let orphans = orphans.into_iter().collect();
     Ok(Listing {
@@ -121,6 +126,7 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
             .map(|entry| &entry.name)
     };
     let offset_of = |name: &String| names::parse_file_name(name).map(|(offset, _)| offset);
+
     // A segment that is split is replaced only if all its parts were finished.
     let first_unfinished = named(suffix::CLEANED)
         .filter_map(offset_of)
@@ -132,6 +138,7 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
     let (finished, invalid): (Vec<_>, Vec<_>) = swaps
         .into_iter()
         .partition(|name| offset_of(name).is_some_and(|offset| offset < first_unfinished));
+
     // The unfinished ones last: as long as there is one, the others are known to be invalid.
     let debris = named(suffix::DELETED)
         .chain(named(".tmp"))
@@ -142,6 +149,7 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
         remove(directory, &folder.join(name))?;
         changed = true;
     }
+
     let replaced_range = swap_range(directory, folder, &finished)?;
     for entry in entries {
         let Some((offset, kind)) = names::parse_file_name(&entry.name) else {
@@ -152,6 +160,7 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
             changed = true;
         }
     }
+
     for name in finished {
         let from = folder.join(name);
         let to = folder.join(name.strip_suffix(suffix::SWAP).expect("it ends so"));
@@ -180,12 +189,14 @@ fn swap_range(
         if kind.strip_suffix(suffix::SWAP) != Some(suffix::LOG) {
             continue;
         }
+
         let path = folder.join(name);
         let failed = |error: std::io::Error| directory.failed(&path, &error);
         let file = directory
             .fs
             .open(&path, fs::Access::Existing)
             .map_err(failed)?;
+
         // The segment of the same name goes, also if nothing is left of its records.
         let mut at = 0_u32;
         let mut end = base + 1;

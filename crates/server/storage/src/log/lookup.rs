@@ -56,12 +56,14 @@ impl Log {
                 newest = Some((largest.timestamp, segment, largest.relative_offset));
             }
         }
+
         let Some((timestamp, segment, relative_offset)) = newest else {
             return Ok(None);
         };
         let target = segment.base().plus(i64::from(relative_offset));
         let segment = self.at_offset(segment, target);
         let found = self.find_batch(&segment, target, IfDamaged::Skip)?;
+
         let Some((position, header)) = found.filter(|(_, header)| header.base_offset <= target)
         else {
             // The batch is damaged, and the index is all there is to say.
@@ -72,6 +74,7 @@ impl Log {
                 leader_epoch,
             }));
         };
+
         let mut newest: Option<RecordSummary> = None;
         self.read_records(&segment, position, &header, |record| {
             if newest.is_none_or(|newest| record.timestamp > newest.timestamp) {
@@ -80,6 +83,7 @@ impl Log {
             // No record is younger than the header says, unless the header is wrong.
             record.timestamp == timestamp
         })?;
+
         // Of a batch that cannot be read, the header is all there is to say.
         let (timestamp, offset) = newest.map_or((timestamp, header.base_offset), |newest| {
             (newest.timestamp, newest.offset)
@@ -129,12 +133,14 @@ impl Log {
                 .indexes
                 .offset_before_time(timestamp),
         };
+
         let from = base.plus(i64::from(relative_offset)).max(start);
         let segment = self.at_offset(segment.clone(), from);
         let found = self.find_batch(&segment, from, IfDamaged::Skip)?;
         let Some((position, _)) = found else {
             return Ok(None);
         };
+
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let mut headers =
             HeaderScan::new(&*file, position, segment.size()).up_to(self.end_of(&segment));
@@ -148,6 +154,7 @@ impl Log {
                 found = is_wanted.then_some(record);
                 is_wanted
             })?;
+
             if let Some(RecordSummary {
                 timestamp, offset, ..
             }) = found
@@ -202,6 +209,7 @@ impl Log {
             }
             Ok(())
         };
+
         if let Err(error) = read() {
             let error: records::Error = error;
             tracing::warn!(

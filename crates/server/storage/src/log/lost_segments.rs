@@ -83,10 +83,12 @@ impl SegmentCheck<'_> {
             if let Some(length) = length {
                 may_be_merged = !is_whole && length > 0;
             }
+
             let is_deleted = Some(next.unwrap_or(manifest.end)) <= self.start;
             if is_whole || is_deleted || self.was_compacted_since(manifest, base)? {
                 continue;
             }
+
             match found {
                 Ok(_) if manifest.may_be_stale(base, length.unwrap_or(0)) => {
                     suspects.push(Suspect::Stale(base));
@@ -146,9 +148,11 @@ impl SegmentCheck<'_> {
             let Some(segment) = closed.get(&base) else {
                 continue;
             };
+
             let last = self
                 .files
                 .must_be_there(end_of_records(self.files, segment))?;
+
             // Readers are told of the offsets in a damaged place.
             if !self.files.damaged.reaches(base, segment.size) && Some(segment.end) > self.start {
                 note_loss(
@@ -219,6 +223,7 @@ impl Log {
         let Some((base, kind)) = name.map(|(base, kind)| (Offset(base), kind)) else {
             return Ok(false);
         };
+
         self.check_usable()?;
         let exists = |kind| fs::exists(&*self.directory().fs, &self.files.path(base, kind));
         if kind == suffix::LOG && self.view.read().active.base == base && !exists(kind) {
@@ -231,6 +236,7 @@ impl Log {
             }
             self.roll_to(writer, end, written_ms)?;
         }
+
         let Some(old) = self.view.read().closed.get(&base).cloned() else {
             return Ok(false);
         };
@@ -238,6 +244,7 @@ impl Log {
             // Another reader was faster.
             return Ok(true);
         }
+
         let _at_work = Replacement::begin(&self.offsets.removals);
         let has_log = exists(suffix::LOG);
         let new = old.reopened(if has_log { old.size } else { 0 }, 0, 0);
@@ -250,6 +257,7 @@ impl Log {
             self.files.damaged.forget(base);
             note_loss(&self.files, &new, base);
         }
+
         writer.note_rewrite(base);
         self.view.write().closed.insert(base, Arc::new(new));
         self.files.write_missing()?;

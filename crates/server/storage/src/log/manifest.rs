@@ -64,6 +64,7 @@ impl Log {
         if after.written == before.written || is_needless {
             return Ok(());
         }
+
         let directory = self.directory();
         let path = self.files.named(names::MANIFEST);
         let text = manifest.encode();
@@ -72,12 +73,14 @@ impl Log {
         self.forget_manifest();
         fs::write_all_at(&*file, &mut [IoSlice::new(text.as_bytes())], 0).map_err(failed)?;
         file.set_len(text.len() as u64).map_err(failed)?;
+
         if mode == SyncMode::Now {
             file.sync().map_err(failed)?;
             if before.written.is_none() {
                 self.sync_folder()?;
             }
         }
+
         *self.manifest.lock() = after;
         Ok(())
     }
@@ -170,6 +173,7 @@ impl Log {
             .collect();
         let active = &view.active;
         let mut last_times_checksum = None;
+
         if active.base < end {
             let time_entries = active.written.times;
             let txn_index = active.txn_index.summary();
@@ -183,6 +187,7 @@ impl Log {
                 &active.indexes.times[..time_entries],
             )));
         }
+
         let mut epochs = view.epochs.clone();
         epochs.truncate_end(end);
         Manifest {

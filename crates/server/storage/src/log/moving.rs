@@ -200,6 +200,7 @@ fn exchange(
         .fs
         .rename(folder, deleted)
         .map_err(|error| source.failed(folder, &error))?;
+
     let not_renamed = |error: io::Error| target.failed(future, &error);
     let Err(error) = source
         .sync_names()
@@ -207,6 +208,7 @@ fn exchange(
     else {
         return Ok(());
     };
+
     let undone = source
         .fs
         .rename(deleted, folder)

@@ -97,6 +97,7 @@ impl OpenLog {
             start: last.start,
             now_ms,
         };
+
         let suspects = check.restore(&mut listing.segments, given_out)?;
         let recovery = Recovery {
             files,
@@ -113,9 +114,11 @@ impl OpenLog {
             manifest,
             renumbered: 0,
         };
+
         let mut epochs = last.epochs.clone().unwrap_or_default();
         let recovered = recovery.run(&listing.segments, &mut epochs)?;
         check.note_losses(&suspects, &recovered.closed)?;
+
         // Then the sign of an orderly stop is from an earlier run.
         let has_grown = self.clean
             && recovered.active.size > 0
@@ -385,6 +388,7 @@ fn remove_orphans(files: &Files, stop: &LastStop, listing: &Listing) -> Result<O
                 tracing::debug!(path = %path.display(), "an index without its log")
             }
         }
+
         let read = |suffix| files.read_or_empty(base, suffix);
         let offsets: Vec<OffsetEntry> = index::decode(&read(suffix::INDEX)?, u32::MAX);
         let times: Vec<TimeEntry> = index::decode(&read(suffix::TIME_INDEX)?, u32::MAX);
@@ -393,6 +397,7 @@ fn remove_orphans(files: &Files, stop: &LastStop, listing: &Listing) -> Result<O
         let after = last.map_or(base, |last| base.plus(i64::from(last) + 1));
         files.missing.add(base, after);
         end = end.max(after);
+
         // It still tells which records of earlier segments were aborted.
         let has_placeholder = listing.segments.iter().any(|segment| segment.base == base);
         for kind in [suffix::INDEX, suffix::TIME_INDEX]

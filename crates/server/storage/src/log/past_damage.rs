@@ -34,6 +34,7 @@ impl Log {
             if first.is_some_and(|(_, header)| header.base_offset < read.upper_bound) {
                 return Ok(None);
             }
+
             let epoch = self.epoch_at(read.from);
             let end_of_epoch = epoch
                 .and_then(|epoch| self.end_offset_for_epoch(epoch))
@@ -43,6 +44,7 @@ impl Log {
                 .unwrap_or(Offset::MAX)
                 .min(read.upper_bound);
             let last_offset_delta = i32::try_from(end - read.from - 1).unwrap_or(i32::MAX);
+
             // A log that has lost all its batches may know only the epoch of its present leader.
             let epoch = epoch
                 .or_else(|| self.latest_epoch())

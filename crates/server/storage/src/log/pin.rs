@@ -57,6 +57,7 @@ impl LogPin {
         let found =
             log.undisturbed(|| log.in_segments(&read, |segment| log.read_segment(segment, &read)))?;
         let start = log.first_segment();
+
         if read.from < start || log.truncations() != self.truncations {
             return Err(Error::OffsetOutOfRange {
                 requested: read.from,
@@ -64,6 +65,7 @@ impl LogPin {
                 end: log.log_end_offset(),
             });
         }
+
         // A read of a file gives one chunk.
         Ok(found
             .and_then(|mut found| found.chunks.pop())

@@ -60,6 +60,7 @@ impl View {
                 position,
             };
         }
+
         let at_or_before = self.closed.range(..=offset).next_back();
         match at_or_before.or_else(|| self.closed.first_key_value()) {
             Some((_, segment)) => Segment::Closed(Arc::clone(segment)),
@@ -162,6 +163,7 @@ impl Log {
                 };
                 (segment, after)
             };
+
             match (look(&segment)?, after) {
                 (Some(found), _) => return Ok(Some(found)),
                 // Compaction may leave nothing at the end of a segment.
@@ -183,11 +185,13 @@ impl Log {
                 drop(self.writer.lock());
                 continue;
             }
+
             let known = self.files.damaged.count();
             let found = look();
             if crate::fs::has_missed() {
                 return found;
             }
+
             if self.offsets.removals.load(Acquire) == removals
                 && !self.finds_more(&found, known, removals)?
             {
@@ -240,6 +244,7 @@ impl Log {
         let file = self.files.open_to_read(segment.base(), FileKind::Log)?;
         file.read_at(&mut bytes, length, u64::from(position))
             .map_err(|error| self.files.failed(segment.base(), FileKind::Log, &error))?;
+
         let (valid, next) = self.whole_batches(&bytes, read.upper_bound.min(self.end_of(segment)));
         let Some(next) = next else {
             return Err(corrupt(
@@ -249,6 +254,7 @@ impl Log {
                 "the batch does not match its CRC",
             ));
         };
+
         bytes.truncate(valid);
         found.chunks.push(Bytes::from(bytes));
         (found.size, found.next_offset) = (valid, next);
@@ -275,15 +281,18 @@ impl Log {
                     (at, next)
                 };
             }
+
             epochs = [last, Some(epoch)];
             let Some(batch) = bytes.get(at..at + header.size_in_bytes()) else {
                 break;
             };
+
             let sound = !self.settings.verify_crc_on_read
                 || header.verify_crc(&batch[HEADER_LEN..]).is_ok();
             if !sound || header.last_offset() >= upper_bound {
                 break;
             }
+
             before = (at, next);
             at += batch.len();
             next = Some(header.next_offset());

@@ -73,6 +73,7 @@ impl ReadAhead {
                 end,
                 ..
             } = records;
+
             let known = before
                 .remove(&log.number())
                 .filter(|cursor| cursor.continues_with(records));
@@ -88,6 +89,7 @@ impl ReadAhead {
                 None if records.is_cold => Arc::new(Mutex::new(Some(*start..*end))),
                 None => continue,
             };
+
             let file = Arc::downgrade(file);
             let truncations = *truncations;
             self.cursors.insert(
@@ -128,10 +130,12 @@ impl ReadAhead {
         if ahead < needed || lead >= ahead / 2 + length {
             return None;
         }
+
         let segment = log.view.read().segment_at(records.base_offset);
         if segment.base() != records.segment || segment.size() <= after.end {
             return None;
         }
+
         self.is_behind |= lead < needed;
         Some(ReadAheadStep {
             log: Arc::clone(log),
@@ -202,6 +206,7 @@ impl ReadAheadStep {
         let mut scan =
             HeaderScan::new(&*self.file, self.after.start, bound).up_to(self.offsets.end);
         while scan.position() < self.after.end && scan.next(files, base)?.is_some() {}
+
         let mut scan = scan.checking_crc();
         let mut last = self.after.clone();
         while last.end < self.until {

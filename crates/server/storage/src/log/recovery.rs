@@ -106,6 +106,7 @@ impl Recovery<'_> {
                 Arc::new(self.take_as_is(&pair[0], pair[1].base)?),
             );
         }
+
         let mut last: Option<ScannedSegment> = None;
         let mut rest = &found[floor.min(found.len())..];
         while let [segment, after @ ..] = rest {
@@ -126,6 +127,7 @@ impl Recovery<'_> {
                     Arc::new(self.close(previous, segment.base)?),
                 );
             }
+
             let scanned = self.scan(segment, closed.len() == floor, follower, epochs)?;
             let is_end = scanned.was_cut && follower.is_some();
             last = Some(scanned);
@@ -135,6 +137,7 @@ impl Recovery<'_> {
             }
             rest = after;
         }
+
         match last {
             Some(last) => self.finish(closed, last),
             None => self.create(closed, self.given_out),
@@ -168,6 +171,7 @@ impl Recovery<'_> {
         if let Some(doubtful) = last.doubtful {
             self.lacks(doubtful, next);
         }
+
         let end = next.max(self.given_out);
         let is_damaged = self.files.damaged.any_in(base);
         if end == next && !is_damaged {
@@ -177,11 +181,13 @@ impl Recovery<'_> {
                 end,
             });
         }
+
         // Readers are told of the offsets in a damaged place at the end.
         if end > next && !self.files.damaged.reaches(base, last.active.size) {
             self.report_missing(&last.active, next, end);
             self.lacks(next, end);
         }
+
         if end == base {
             // There is nothing in it that can be read, nor anything that says what it was.
             let to = self.files.set_aside(base, self.now_ms)?;
@@ -225,6 +231,7 @@ impl Recovery<'_> {
     fn take_as_is(&self, found: &SegmentFiles, end: Offset) -> Result<Closed, Error> {
         let length = |listed: Option<ListedFiles>| listed.map_or(0, |listed| listed.length);
         let size = self.size(found)?;
+
         // A time index that has lost its end would let retention remove the segment early.
         let expected = self
             .manifest
@@ -237,6 +244,7 @@ impl Recovery<'_> {
             self.report_index(found.base, FileKind::TimeIndex, times as usize);
             times = 0;
         }
+
         let mut closed = Closed::new(found.base, end, size, length(found.index), times);
         closed.modified_ms = found.log.modified_ms;
         self.check_listing(found);
@@ -257,6 +265,7 @@ impl Recovery<'_> {
             (found.index, suffix::INDEX),
             (found.time_index, suffix::TIME_INDEX),
         ];
+
         for (listed, suffix) in indexes {
             if found.log.length == 0 && listed.is_some_and(|listed| listed.length > 0) {
                 let what = "the file is empty, though its indexes are not";
@@ -301,6 +310,7 @@ impl Recovery<'_> {
             let last = active.indexes.offsets.last();
             indexed = last.map_or(base, |last| base.plus(i64::from(last.relative_offset) + 1));
         }
+
         let file = self.files.log_file(base)?;
         let mut next = base;
         let limit = follower.unwrap_or(Offset::MAX);
@@ -308,6 +318,7 @@ impl Recovery<'_> {
         let mut batches = HeaderScan::verifying(&*file, active.size, size)
             .up_to(limit)
             .between(first, last_end);
+
         while self.stop.was_flushed(next) {
             let Some((position, header)) = batches.next_sound(self.files, base)? else {
                 break;
@@ -317,6 +328,7 @@ impl Recovery<'_> {
             self.note_epoch(epochs, &header);
             next = header.next_offset();
         }
+
         if next < indexed && !self.files.damaged.any_in(base) {
             self.report_index(
                 base,
@@ -325,6 +337,7 @@ impl Recovery<'_> {
             );
             return self.scan(found, false, follower, epochs);
         }
+
         let mut was_cut = false;
         let mut doubtful = None;
         active.size = batches.position().min(size);
@@ -342,25 +355,30 @@ impl Recovery<'_> {
             });
             let end = scanned.map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
             (next, active.size, doubtful) = (end.next, end.valid, latest.doubtful());
+
             let Some(why) = &end.invalid else { break };
             if self.renumber(&*file, base, &latest, &end, size, follower)? {
                 return self.scan(found, holds_recovery_point, follower, epochs);
             }
+
             if let Some((position, offset)) =
                 self.pass_damage(&*file, base, &end, size, follower.is_none())?
             {
                 (active.size, latest) = (position, LastScannedBatch::after(offset));
                 continue;
             }
+
             self.cut(&*file, base, &end, size, follower.is_some(), why)?;
             was_cut = true;
             break;
         }
+
         if !was_cut && !self.stop.clean && u64::from(size) >= policy::PREALLOCATE_FROM_BYTES {
             // The run that crashed may have reserved more.
             let trimmed = file.set_len(u64::from(size));
             trimmed.map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
         }
+
         let modified_ms = found.log.modified_ms;
         Ok(ScannedSegment {
             active,
@@ -395,6 +413,7 @@ impl Recovery<'_> {
             let to = self.files.copy_aside(base, end.valid)?;
             tracing::warn!(path = %to.display(), "batches behind a hole were set aside");
         }
+
         if !end.is_unfinished || !can_be_torn_by_kill(size) || behind.is_some() || is_followed {
             self.files.directory.last_run.doubt();
         }

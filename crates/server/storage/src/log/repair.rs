@@ -87,6 +87,7 @@ impl Log {
                 .flatten()
                 .min_by_key(|gap| gap.from))
         })?;
+
         if gap.is_none() {
             // Bytes that belong to no offset need not be looked at again.
             *self.files.damaged.harmless.lock() = Some(known);
@@ -133,10 +134,12 @@ impl Log {
         if gap.from >= self.view.read().active.base {
             self.roll_to(&mut writer, self.log_end_offset(), now_ms)?;
         }
+
         let segment = self.view.read().segment_at(gap.from);
         let Segment::Closed(old) = segment else {
             return Ok(());
         };
+
         if !(old.base..old.end).contains(&gap.from) {
             self.files.missing.remove(gap.from, gap.to);
             return self
@@ -144,6 +147,7 @@ impl Log {
                 .write_missing()
                 .and_then(|()| self.update_manifest(&flush));
         }
+
         self.leave_write_ahead_log(old.base..=old.base)?;
         let piece = Piece::parse(
             Gap {
@@ -156,6 +160,7 @@ impl Log {
         for snapshot in writer.snapshots.split_off(&(gap.from.0 + 1)) {
             self.remove_snapshot(Offset(snapshot));
         }
+
         // After a crash, the index must not be taken for that of the repaired segment.
         old.txn_index.lock().trust = Trust::Outdated;
         self.write_manifest(self.recovery_point(), SyncMode::Now)?;
@@ -167,6 +172,7 @@ impl Log {
             });
             view.epochs_unwritten = true;
         }
+
         let is_continued = writer.refilling.ptr_eq(&Arc::downgrade(&old))
             && piece.gap.to == old.end
             && !self.files.damaged.any_in(old.base);
@@ -177,6 +183,7 @@ impl Log {
         } else {
             self.rewrite(&mut writer, &old, &piece)?;
         }
+
         self.files.write_missing()?;
         self.update_manifest(&flush)
     }
@@ -208,6 +215,7 @@ impl Log {
         fs::write_all_at(&*file, &mut [IoSlice::new(&bytes)], u64::from(old.size))
             .and_then(|()| file.sync())
             .map_err(|error| self.files.failed(old.base, FileKind::Log, &error))?;
+
         let new = Arc::new(old.reopened(old.size + bytes.len() as u32, 0, 0));
         writer.refilling = Arc::downgrade(&new);
         self.view.write().closed.insert(old.base, new);
@@ -225,6 +233,7 @@ impl Log {
             .inspect_err(|_| crate::cleaner::discard(&self.files, old.base))?;
         new.txn_index.lock().trust = Trust::Outdated;
         self.prepare_replacement(old.base)?;
+
         let _at_work = Replacement::begin(&self.offsets.removals);
         self.replace(std::slice::from_ref(old), new)?;
         self.files.damaged.forget(old.base);
@@ -236,6 +245,7 @@ impl Log {
         if piece.end < old.end && piece.gap.to == old.end {
             writer.refilling = Arc::downgrade(&self.view.read().closed[&old.base]);
         }
+
         match self.missing_from(piece.end) {
             Some(rest) if rest.from <= piece.end => Ok(()),
             _ => self.relearn_producers(writer, old.base),
@@ -254,6 +264,7 @@ impl Log {
             self.config().index_interval_bytes,
         );
         output.differ()?;
+
         let mut missing = Vec::new();
         let mut batches = Some(&piece.batches);
         let mut headers = HeaderScan::verifying(&*source, 0, old.size).up_to(end);
@@ -279,15 +290,18 @@ impl Log {
                     to: follows,
                 });
             }
+
             let Some((position, header)) = found else {
                 break;
             };
             next = header.next_offset();
+
             // What stands in the gap itself has an offset that nobody trusts.
             if !(gap.from..gap.to).contains(&header.base_offset) {
                 output.keep(&header, headers.body(position, &header))?;
             }
         }
+
         // What was lost before, and is not in this gap.
         let known = self
             .files
@@ -296,6 +310,7 @@ impl Log {
             .into_iter()
             .map(|(from, to)| Gap { from, to });
         missing.extend(known.filter(|other| other.to <= gap.from || other.from >= gap.to));
+
         let segment = output.finish(end, old.modified_ms, old.txn_bytes())?;
         Ok(RepairedSegment {
             segment: segment.expect("it differs"),
@@ -342,11 +357,13 @@ impl Piece {
             batch.verify_crc().map_err(invalid)?;
             let base = batch.base_offset;
             let next = batch.next_offset();
+
             // A leader that lacks the records, too, covers their offsets with an empty batch.
             if base >= gap.to || batch.record_count == 0 && next > gap.to {
                 end = gap.to;
                 break;
             }
+
             if base < end || next > gap.to {
                 return Err(Error::UnexpectedOffset {
                     base,
@@ -354,6 +371,7 @@ impl Piece {
                     end,
                 });
             }
+
             end = next;
             batches.push(batch);
         }

@@ -26,6 +26,7 @@ impl Log {
         unusable
             .into_iter()
             .for_each(|offset| self.remove_snapshot(Offset(offset)));
+
         // Markers between a snapshot and the log start end transactions that are open in it.
         let from = if from == Offset::ZERO { start } else { from };
         let segments = if from < self.log_end_offset() {
@@ -33,6 +34,7 @@ impl Log {
         } else {
             Vec::new()
         };
+
         for segment in segments {
             if matches!(&segment, Segment::Closed(closed) if closed.end <= from) {
                 continue;
@@ -45,6 +47,7 @@ impl Log {
                 &mut producers,
             ))?;
         }
+
         producers.stable_below(self.high_watermark().max(start));
         self.note_first_unstable(&producers);
         *self.producers.lock() = producers;
@@ -92,6 +95,7 @@ impl Log {
             if !offsets.contains(&header.last_offset()) || !header.has_producer_id() {
                 continue;
             }
+
             // A damaged marker ends nothing. One that cannot be read just now must not count as damaged.
             let body = match header
                 .is_control()
@@ -100,6 +104,7 @@ impl Log {
                 None | Some(Err(Error::Corrupt { .. })) => bytes::Bytes::new(),
                 Some(body) => body?,
             };
+
             let marker = super::append::read_marker(&header, || body).unwrap_or_default();
             let (completed, _) = producers.apply(&header, marker.as_ref());
             if let Some(completed) = completed.filter(|completed| !completed.committed)

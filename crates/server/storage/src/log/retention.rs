@@ -65,6 +65,7 @@ impl Log {
         };
         indexes.add_largest_time();
         self.write_snapshot(writer, base)?;
+
         let written = self.files.complete_indexes(old_base, &indexes, written)?;
         self.give_back_room(writer, old_base, old_size)?;
         self.files.create_log_file(base)?;
@@ -79,6 +80,7 @@ impl Log {
             self.set_end(base);
         }
         self.offsets.folder_unsynced.store(true, Release);
+
         // Soon the closed segment need not be read after a crash.
         writer.unflushed_bytes = 0;
         self.request_checkpoint();
@@ -122,6 +124,7 @@ impl Log {
         let mut config = self.config();
         // Only the tier knows what may leave this disk.
         config.delete &= !self.is_tiered();
+
         // The times of closed segments, from their files if need be, before anyone waits.
         self.undisturbed(|| {
             let closed: Vec<_> = self.view.read().closed.values().cloned().collect();
@@ -129,6 +132,7 @@ impl Log {
                 .iter()
                 .try_for_each(|segment| segment.largest(&self.files).map(drop))
         })?;
+
         let mut flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
         self.check_usable()?;
@@ -140,6 +144,7 @@ impl Log {
             &config,
             now_ms,
         );
+
         if count == 0 {
             return Ok(0);
         }
@@ -147,6 +152,7 @@ impl Log {
         if count == segments.len() {
             self.roll_to(&mut writer, self.log_end_offset(), now_ms)?;
         }
+
         drop(writer);
         self.delete_oldest(
             &flush,
@@ -167,6 +173,7 @@ impl Log {
                 largest_timestamp: largest.map_or(segment.modified_ms, |largest| largest.timestamp),
             });
         }
+
         let active = &view.active;
         aged.push(RetentionInfo {
             size: u64::from(active.size),
@@ -176,6 +183,7 @@ impl Log {
                 .largest
                 .map_or(written_ms, |largest| largest.timestamp),
         });
+
         // What stands for a lost segment must not keep the later ones.
         for i in (1..aged.len()).rev() {
             if aged[i - 1].size == 0 {
@@ -201,6 +209,7 @@ impl Log {
             .take(count)
             .cloned()
             .collect();
+
         let pinned_from = self.pinned_from().unwrap_or(Offset::MAX);
         let count = oldest
             .iter()
@@ -209,19 +218,23 @@ impl Log {
         let Some(last) = oldest[..count].last() else {
             return Ok(0);
         };
+
         {
             let _writer = self.writer.lock();
             self.move_start(last.end);
         }
+
         // First, or a restart would miss the segments. Appends go on meanwhile.
         self.update_manifest(flush)?;
         let mut writer = self.writer.lock();
+
         // Oldest first: if it ends in the middle, the log has no hole.
         for segment in &oldest[..count] {
             self.view.write().closed.remove(&segment.base);
             self.note_removal();
             self.files.discard(segment.base, due_ms)?;
         }
+
         let start = self.log_start_offset();
         let passed: Vec<_> = writer.snapshots.range(..start.0).copied().collect();
         for offset in passed {

@@ -42,12 +42,14 @@ pub(crate) fn flush_together<'a>(
         entries.push((&log.files, log.entry(&range)?));
         locked.push((log, range, lock));
     }
+
     if entries.is_empty() {
         return Ok(FileSize::Small);
     }
     let begun = Instant::now();
     let outcome = directory.wal.append(directory, &entries)?;
     directory.flushed(begun.elapsed());
+
     for (
         log,
         UnflushedRange {
@@ -88,10 +90,12 @@ impl Log {
         {
             return None;
         }
+
         let flushed = (*self.flushed_position.lock())?;
         let view = self.view.read();
         let base = view.active.base;
         let size = view.active.size;
+
         // A replay creates no file, so the names must be durable. A roll says so before the first append to its segment.
         let fits = base == flushed.base
             && size.checked_sub(flushed.position)? <= MAX_ENTRY_BYTES
@@ -117,6 +121,7 @@ impl Log {
         if batches.len() < length {
             return Err(failed(io::ErrorKind::UnexpectedEof.into()));
         }
+
         let folder = self
             .files
             .folder

@@ -94,6 +94,7 @@ impl Log {
             piece.bytes += 2 * scanned.positions.len() as u64;
             self.write_cached_again(base, scanned.positions, removals)?;
         }
+
         let base = self.view.read().segment_at(from.offset).base();
         if from.offset <= self.log_start_offset() {
             self.scrub_manifest()?;
@@ -104,6 +105,7 @@ impl Log {
         if piece.has_markers {
             piece.bytes += self.prove_txn_index(base)?;
         }
+
         let is_harmed = is_suspect || self.files.missing.count(Offset::ZERO) > missing;
         piece.damaged_places =
             ((self.files.damaged.count() - known) as u64).max(u64::from(is_harmed));
@@ -128,6 +130,7 @@ impl Log {
             }
             Err(error) => Err((0, error)),
         };
+
         let mut piece = ScrubbedPiece {
             next: ScrubCursor::at(self.end_of(&segment)),
             ..ScrubbedPiece::default()
@@ -142,6 +145,7 @@ impl Log {
             piece.bytes = disk.bytes.into_inner();
             disk.failure.into_inner().map_or(Ok(scanned), Err)
         });
+
         match scanned {
             Ok(Ok(Scanned {
                 next, has_markers, ..
@@ -192,6 +196,7 @@ impl Log {
                 .up_to(end)
                 .checking_crc(),
         };
+
         let mut limit = None;
         let mut has_markers = false;
         while let Some((position, header)) = batches.next(&self.files, segment.base())? {
@@ -216,6 +221,7 @@ impl Log {
                 });
             }
         }
+
         Ok(Scanned {
             next: ScrubCursor::at(end),
             positions: start..segment.size(),
@@ -236,6 +242,7 @@ impl Log {
         if self.offsets.removals.load(Acquire) != removals {
             return Ok(());
         }
+
         let path = self.files.path(base, suffix::LOG);
         let failed = |error: io::Error| self.directory().failed(&path, &error);
         let cached = self.files.log_file(base)?;
@@ -250,6 +257,7 @@ impl Log {
                 .map_err(failed)?;
             disk.read_at(&mut on_disk, length, position)
                 .map_err(failed)?;
+
             if on_disk.len() < in_cache.len() {
                 let end = position + on_disk.len() as u64;
                 report(
@@ -259,6 +267,7 @@ impl Log {
                 );
                 return self.restore_from(&*cached, base).map_err(failed);
             }
+
             if let Some(at) = in_cache.iter().zip(&on_disk).position(|(a, b)| a != b) {
                 report(
                     &path,
@@ -283,6 +292,7 @@ impl Log {
             .directory()
             .fs
             .open(&self.files.path(base, suffix::LOG), fs::Access::Existing)?;
+
         for position in (0..size).step_by(CHUNK as usize) {
             let mut bytes = Vec::new();
             open.read_at(
@@ -292,6 +302,7 @@ impl Log {
             )?;
             fs::write_all_at(&*named, &mut [IoSlice::new(&bytes)], position.into())?;
         }
+
         named.sync()?;
         self.offsets.folder_unsynced.store(true, Release);
         self.files.open.remove_segment(self.number(), base.0);

@@ -98,6 +98,7 @@ impl RemotePrefix {
             }
             epochs.truncate_end(local_start);
         }
+
         Ok(Self {
             start: start.into(),
             epochs: Mutex::new((epochs, local_start)),
@@ -246,6 +247,7 @@ impl Log {
             };
             let closed: Vec<_> = view.closed.values().cloned().collect();
             drop(view);
+
             let mut all = Vec::new();
             for segment in closed {
                 let largest_timestamp = segment
@@ -258,6 +260,7 @@ impl Log {
                     modified_ms: segment.modified_ms,
                 });
             }
+
             all.push(active);
             Ok(all)
         })
@@ -270,12 +273,14 @@ impl Log {
         if !self.is_tiered() || end > self.high_watermark() {
             return Ok(0);
         }
+
         self.sync_flushed(&mut flush, end)?;
         if self.has_gap() && self.pinned_from().is_none() {
             // The tier replaces damaged records, also in the middle of a segment.
             let _writer = self.writer.lock();
             self.move_start(end);
         }
+
         let count = self
             .view
             .read()
@@ -336,6 +341,7 @@ impl Log {
             self.remote
                 .set_epochs(LeaderEpochs::default().followed_by(epochs), *end);
         }
+
         let Ok(decoded) = producer_snapshot::decode(producers) else {
             return Ok(Producers::default());
         };

@@ -57,16 +57,20 @@ impl Log {
                 .end((producer_id, epoch), append.transaction_version);
             return Ok(());
         }
+
         let producers = self.producers.lock();
         if producers.has_open_transaction(producer_id, epoch)? {
             return Ok(());
         }
+
         let verifications = self.verifications.lock();
         if !verifications.is_required {
             return Ok(());
         }
+
         let lowest = verifications.confirmed((producer_id, epoch));
         let lowest = lowest.ok_or(ProducerError::InvalidTxnState { producer_id })?;
+
         // An unknown producer may begin at any sequence, but not ahead of a batch whose verification has failed.
         let sent = header.base_sequence;
         if append.origin == AppendOrigin::Client && !producers.knows(producer_id) && sent > lowest {

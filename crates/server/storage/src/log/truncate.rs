@@ -30,10 +30,12 @@ impl Log {
             view.epochs_unwritten |= view.epochs.truncate_end(end);
             return Ok(false);
         }
+
         let _at_work = Truncation::begin(self, &flush)?;
         let first = self.view.read().segments()[0].base();
         let earliest = self.earliest_offset();
         let start = self.log_start_offset();
+
         // Behind a remote tier, the log must keep the state of its producers, or get it from there again.
         let starts_over = if earliest < start {
             offset < start
@@ -44,6 +46,7 @@ impl Log {
             self.start_over(&mut writer, &Resumption::empty_at(offset.min(earliest)))?;
             return self.update_manifest(&flush).map(|()| true);
         }
+
         let segment = self.view.read().segment_at(offset);
         let (position, end) = self.end_before(&segment, offset)?;
         let aborted = self
@@ -51,6 +54,7 @@ impl Log {
             .must_be_there(self.sound_txn_index(&writer, segment.base()))?;
         writer.note_rewrite(segment.base());
         self.lower_checkpoints(end)?;
+
         // A crash in the middle must not leave later segments behind a gap: they would stay.
         self.remove_behind(&mut writer, segment.base(), end)?;
         let mut active = self.cut(&segment, position, end)?;
@@ -61,6 +65,7 @@ impl Log {
             self.files
                 .trim_txn_index(active.base, active.txn_index.length())?;
         }
+
         self.show_end(active, end);
         self.reload_producers(&mut writer, end, None)?;
         self.files.missing.remove(end, Offset::MAX);
@@ -95,6 +100,7 @@ impl Log {
                 .files
                 .must_be_there(self.position_before(segment, offset))?,
         };
+
         let mut headers = HeaderScan::new(&*file, from, segment.size()).up_to(self.end_of(segment));
         let mut last = (from == 0).then_some((0, base));
         while let Some((position, header)) = headers.next_sound(&self.files, base)? {
@@ -172,23 +178,27 @@ impl Log {
                 self.directory()
                     .fatal(&self.files.path(base, suffix::LOG), &error)
             })?;
+
         let rescan_from = active.indexes.truncate(relative(base, end));
         active.size = position;
         if position == 0 {
             active.first_timestamp = None;
         }
+
         let last_entry = active
             .indexes
             .offsets
             .last()
             .map_or(0, |entry| entry.position);
         active.indexes.unindexed_bytes = position - last_entry;
+
         let mut headers = HeaderScan::new(&*file, rescan_from.min(position), position);
         while let Some((_, header)) = headers.next_sound(&self.files, base)? {
             active
                 .indexes
                 .note_time(header.max_timestamp, relative(base, header.last_offset()));
         }
+
         // Trims the files, too: what they have must never contradict what is written next.
         let written = WrittenEntries {
             offsets: active.written.offsets.min(active.indexes.offsets.len()),

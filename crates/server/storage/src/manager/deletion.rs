@@ -69,6 +69,7 @@ impl LogManager {
                     take_out(partition)
                 }
             };
+
             match taken {
                 Ok(directory) => {
                     let was_open = self.logs.write().remove(partition).is_some();
@@ -86,6 +87,7 @@ impl LogManager {
                 Err(error) => failed.push((partition.clone(), error)),
             }
         }
+
         for (slot, _) in self
             .slots
             .iter()

@@ -39,6 +39,7 @@ impl LogManager {
                 Err(error) => return Err(error),
             }
         }
+
         // A log may have moved to a directory that is offline.
         if self.online().count() == self.slots.len() {
             for (slot, log) in lost {
@@ -47,6 +48,7 @@ impl LogManager {
                 }
             }
         }
+
         self.resume_moves();
         if self.online().next().is_none() {
             Err(Error::NoDirectory)
@@ -101,12 +103,14 @@ impl LogManager {
         if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
             slot.scrubber.load(directory);
         }
+
         let others = entries
             .iter()
             .filter(|entry| entry.is_folder && names::is_out_of_use(&entry.name));
         let (renamed, mut lost): (Vec<_>, _) =
             (others.map(|entry| entry.name.clone()).collect(), Vec::new());
         let folders = self.sort_folders(directory, entries, now_ms);
+
         for partition in self
             .former_names
             .insert_missing(checkpoints.all(), &folders)
@@ -117,6 +121,7 @@ impl LogManager {
                 lost.push((partition, marks));
             }
         }
+
         let failure = Mutex::new(None);
         let threads = self.at_once(self.threads_per_directory.load(Relaxed));
         parallel::for_each(folders, threads, |(partition, folder)| {
@@ -132,6 +137,7 @@ impl LogManager {
                 config(&partition),
                 now_ms,
             );
+
             match opened.and_then(|log| self.add(slot, log)) {
                 Ok(()) => {}
                 // The others open, and this one when it is asked for and there is room again.
@@ -163,6 +169,7 @@ impl LogManager {
         let path = directory.path.join(names::CLEAN_SHUTDOWN);
         let fs = &*directory.fs;
         directory.last_run.open(fs, &directory.path);
+
         let failed = |error: std::io::Error| directory.failed(&path, &error);
         let content = fs::read_if_exists(fs, &path).map_err(failed)?;
         let text = content.as_deref().map(String::from_utf8_lossy);
@@ -173,6 +180,7 @@ impl LogManager {
             fs::remove_if_exists(fs, &path).map_err(failed)?;
             fs.sync_folder(&directory.path).map_err(failed)?;
         }
+
         Ok(Checkpoints {
             clean: content.is_some(),
             killed: directory.last_run.epoch().is_some(),

@@ -40,6 +40,7 @@ impl LogManager {
         if !self.former_names.is_empty() {
             let _ = self.checkpoint_log_start_offsets();
         }
+
         for slot in self.online() {
             slot.directory.remove_due(now_ms);
             slot.directory.look_for_room();
@@ -52,6 +53,7 @@ impl LogManager {
                 Err(error) => tracing::warn!(%error, "recovery points were not written"),
             }
         }
+
         self.open_files.close_idle(now_ms, IDLE_FILE_MS);
         let checked_ms = now_ms.saturating_sub(self.producers_checked_ms.load(Relaxed));
         let check_producers =
@@ -59,6 +61,7 @@ impl LogManager {
         if check_producers {
             self.producers_checked_ms.store(now_ms, Relaxed);
         }
+
         let logs = self.logs();
         for log in &logs {
             if log.is_flush_due(now_ms) {
@@ -87,6 +90,7 @@ impl LogManager {
         if total <= bound {
             return;
         }
+
         unflushed.cold_sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
         for (bytes, log) in unflushed {
             log.request_checkpoint();
@@ -112,6 +116,7 @@ impl LogManager {
         if let Some(slot) = &self.metadata_slot {
             *slot.lock.lock() = None;
         }
+
         let logs = self.logs();
         self.on_each(|slot| {
             let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == slot.directory.id()).collect();

@@ -93,6 +93,7 @@ impl Checkpoints {
             .iter()
             .map(|entry| entry.name.trim_start_matches(names::CASE_PREFIX))
             .collect_set();
+
         // After a crash, the line of a log that was deleted or moved may be left.
         let is_unknown = |name: &String| {
             let renamed = format!("{name}.");
@@ -104,6 +105,7 @@ impl Checkpoints {
             };
             !folders.contains(&**name) && (self.clean || !was_renamed())
         };
+
         let what = match entries
             .iter()
             .find(|entry| entry.name == names::LOG_START_OFFSETS)
@@ -182,6 +184,7 @@ impl LogManager {
             here.clone()
                 .filter_map(|log| Some((log.partition().clone(), (checkpoint.of_log)(log)?))),
         );
+
         if checkpoint.name == names::LOG_START_OFFSETS {
             // A start is believed only if the manifest has it, too.
             let moved = here

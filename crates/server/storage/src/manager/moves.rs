@@ -134,6 +134,7 @@ impl LogManager {
         if self.closed.load(Acquire) {
             return Err(Error::Closed(partition.clone()));
         }
+
         let slot = self.slot_for_new(Some(target))?;
         let Some(log) = self.get(partition) else {
             let mut preferred = self.moves.preferred.lock();
@@ -143,6 +144,7 @@ impl LogManager {
             preferred.insert(partition.clone(), target);
             return Err(self.why_not_open(partition));
         };
+
         log.directory().check()?;
         if self
             .moves
@@ -153,10 +155,12 @@ impl LogManager {
         {
             return Ok(());
         }
+
         let stays = log.directory_id() == target;
         if !stays && !has_room(&slot.directory, log.size_in_bytes()) {
             return Err(Error::NoSpace(slot.directory.path.clone()));
         }
+
         self.moves.cancel(partition);
         if stays {
             Ok(())
@@ -172,6 +176,7 @@ impl LogManager {
         let to = target.directory.path.display();
         tracing::info!(%partition, %from, %to, bytes = log.size_in_bytes(), "the log moves to another log directory");
         log.set_moving(true);
+
         let copy = Mutex::new(Some(GrowingCopy { folder, rounds: 0 }));
         let status = Mutex::default();
         let begun = Move {
@@ -221,6 +226,7 @@ impl LogManager {
             .unwrap_or_else(|| self.finish_move(&running, now_ms));
         let is_paused = matches!(progress, Err(Error::NoSpace(_)));
         let was_paused = std::mem::replace(&mut running.status.lock().is_paused, is_paused);
+
         match progress {
             Ok(progress) => progress,
             Err(error @ Error::NoSpace(_)) => {
@@ -257,6 +263,7 @@ impl LogManager {
         let Some(GrowingCopy { folder, .. }) = &mut *present else {
             return Ok(MoveProgress::Ended);
         };
+
         let log = &running.log;
         let partition = running.log.partition();
         let source = self.slot_of(log.directory_id()).ok_or(Error::NoDirectory)?;
@@ -270,11 +277,13 @@ impl LogManager {
         if !matches!(switched, Ok(Some(_))) {
             target.directory.forget_recovery_point(partition);
         }
+
         // The checkpoints of one of the two directories speak of a log that is not there.
         self.former_names.insert(partition.clone());
         let Some(bytes) = switched? else {
             return Ok(MoveProgress::Copied(0));
         };
+
         *present = None;
         self.moves.running.lock().remove(partition);
         source.log_count.fetch_sub(1, Relaxed);
@@ -282,6 +291,7 @@ impl LogManager {
         if let Err(error) = hand_over_cleaned_offset(log, &source.directory) {
             tracing::warn!(%partition, %error, "the log is compacted from its start once more");
         }
+
         log.set_moving(false);
         tracing::info!(%partition, to = %target.directory.path.display(), "the log has moved to another log directory");
         Ok(MoveProgress::Finished(bytes))
@@ -305,6 +315,7 @@ impl Move {
         let Some(GrowingCopy { folder, rounds }) = &mut *copy else {
             return Ok(Some(MoveProgress::Ended));
         };
+
         folder.directory.check()?;
         self.log.forget_rewritten(folder)?;
         let is_new_round = folder.is_round_over();
@@ -312,17 +323,20 @@ impl Move {
             folder.begin_round(self.log.files_to_copy()?)?;
             *rounds += 1;
         }
+
         if !has_room(&folder.directory, folder.left()) {
             // Retention may make the next round smaller.
             folder.end_round();
             *rounds = 0;
             return Err(Error::NoSpace(folder.directory.path.clone()));
         }
+
         if is_new_round
             && folder.left() <= max_bytes.saturating_mul(1 << (*rounds - 1).min(MAX_DOUBLINGS))
         {
             return Ok(None);
         }
+
         let copied = folder.copy(self.log.files(), max_bytes)?;
         let end = self.log.end_of_copy(folder);
         let mut status = self.status.lock();

@@ -193,6 +193,7 @@ impl LogManager {
         if self.closed.load(Acquire) {
             return None;
         }
+
         let mut is_resumed = false;
         if work.queue.is_empty() {
             if !work.is_due(interval, now_ms) {
@@ -205,12 +206,14 @@ impl LogManager {
                 .filter(|log| log.directory_id() == directory.id());
             work.begin(here.map(|log| log.partition().clone()).collect(), now_ms);
         }
+
         let mut step = self
             .next_to_scrub(work)
             .map(|log| scrub_piece(&log, work, max_bytes))
             .unwrap_or_default();
         work.counts.add(step);
         work.unwritten_bytes += step.bytes;
+
         if self.next_to_scrub(work).is_none() {
             step.passes = 1;
             *scrubber.finished_ms.lock() = Some(now_ms);
@@ -259,18 +262,21 @@ fn scrub_piece(log: &Log, work: &mut Work, max_bytes: u32) -> ScrubCounts {
             return ScrubCounts::default();
         }
     };
+
     if piece.damaged_places > 0 {
         let partition = log.partition();
         let from = work.from.offset;
         let to = piece.next.offset;
         tracing::warn!(%partition, %from, %to, places = piece.damaged_places, "the scrubber has found damage between these offsets");
     }
+
     // A truncation may have taken the piece away.
     work.from = if piece.next.offset > work.from.offset {
         piece.next
     } else {
         ScrubCursor::at(work.from.offset.next())
     };
+
     let bytes = piece.bytes;
     let damaged_places = piece.damaged_places;
     let read_errors = u64::from(piece.is_unreadable);

@@ -54,6 +54,7 @@ impl DirectorySlot {
         .map_err(|error| {
             directory.take_offline(format!("no thread can be started for it: {error}"))
         })?;
+
         let (log_count, meta, lock, scrubber) = Default::default();
         Ok(Self {
             directory,
@@ -74,10 +75,12 @@ impl DirectorySlot {
             .map_err(failed)?
             .ok_or_else(|| Error::Locked(path.clone()))?;
         *self.lock.lock() = Some(lock);
+
         let file = path.join(names::META_PROPERTIES);
         let Some(content) = self.directory.read_if_exists(&file)? else {
             return Ok(());
         };
+
         let text = String::from_utf8_lossy(&content);
         let (cluster_id, node_id, directory_id) =
             properties::decode_meta(&text).map_err(|why| Error::Malformed {
@@ -88,6 +91,7 @@ impl DirectorySlot {
         if let Some(id) = directory_id {
             self.directory.set_id(id);
         }
+
         *self.meta.lock() = Some((cluster_id, node_id));
         Ok(())
     }

@@ -126,11 +126,13 @@ impl LogManager {
         let Some(stray) = strays.get(&key) else {
             return Ok(None);
         };
+
         let directory = &self
             .slot_of(stray.directory)
             .ok_or(Error::NoDirectory)?
             .directory;
         directory.check()?;
+
         let folder = directory.folder_for(partition)?;
         tracing::info!(%partition, from = %stray.folder.display(), "the log's topic is there again, and so is the log");
         directory
@@ -141,6 +143,7 @@ impl LogManager {
             // After a loss of power it is found aside again.
             tracing::warn!(%error, "the log may have to be put back again after a loss of power");
         }
+
         Ok(strays
             .remove(&key)
             .map(|stray| UnopenedLog { folder, ..stray }))
@@ -172,6 +175,7 @@ impl LogManager {
                     error: error.clone(),
                 },
             );
+
             match (self.topic_id(partition), topic_id) {
                 // Who asks need not wait for a log that is not his.
                 (Some(on_disk), Some(asked)) if !is_folder_of(Some(on_disk), asked) => {
@@ -204,6 +208,7 @@ impl LogManager {
         let id = *id;
         let directory = &self.slot_of(id).ok_or(Error::NoDirectory)?.directory;
         directory.check()?;
+
         let deleted =
             folder.with_file_name(names::deleted_folder_name(partition, uuid::Uuid::new_v4()));
         directory
@@ -211,6 +216,7 @@ impl LogManager {
             .rename(folder, &deleted)
             .map_err(|error| directory.failed(folder, &error))?;
         directory.forget_recovery_point(partition);
+
         // At once: nobody reads it, and it may be room that was missing.
         directory.remove_later(deleted, true, now_ms);
         all.remove(partition);

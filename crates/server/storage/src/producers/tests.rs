@@ -23,6 +23,7 @@ fn header(step: Step, base_offset: i64) -> (BatchHeader, Option<EndTransactionMa
     header.base_offset = Offset(base_offset);
     header.producer_id = ID;
     header.max_timestamp = 1000;
+
     let (epoch, sequence, records, transactional) = match step {
         Data(epoch, sequence, records) => (epoch, sequence, records, false),
         Transactional(epoch, sequence, records) => (epoch, sequence, records, true),
@@ -32,6 +33,7 @@ fn header(step: Step, base_offset: i64) -> (BatchHeader, Option<EndTransactionMa
     header.base_sequence = sequence;
     header.last_offset_delta = records - 1;
     header.attributes = header.attributes.with_transactional(transactional);
+
     let marker = match step {
         Commit(_, coordinator_epoch) => Some(EndTransactionMarker {
             committed: true,
@@ -71,6 +73,7 @@ fn check_with(
             marker,
         )
     };
+
     for &step in before {
         let (verdict, header, marker) = check(&producers, step, offset);
         assert_eq!(verdict, Ok(Verdict::New), "{step:?}");
@@ -131,6 +134,7 @@ fn a_new_epoch_begins_at_zero() {
     assert_eq!(check(&[Data(0, 0, 3)], Data(1, 0, 1)), NEW);
     assert_eq!(check(&[Data(0, 0, 3)], Data(1, 3, 1)), out_of_order(3, 0));
     assert_eq!(check(&[Data(1, 0, 3)], Data(0, 3, 1)), fenced(0, 1));
+
     // A marker can begin an epoch too.
     assert_eq!(
         check(
@@ -167,14 +171,17 @@ fn the_last_five_batches_are_known_again() {
             (Offset(i64::from(i) * 2), i64::from(i) * 2 + 1)
         );
     }
+
     assert_eq!(check(&six, Data(0, 0, 2)), out_of_order(0, 12));
     // Another range of the same records is no duplicate.
     assert_eq!(check(&six, Data(0, 10, 1)), out_of_order(10, 12));
+
     // Nor are the same sequences of another epoch.
     assert_eq!(
         check(&[Data(0, 0, 2), Data(1, 0, 2)], Data(0, 0, 2)),
         fenced(0, 1)
     );
+
     let wrapped = [Data(0, i32::MAX - 1, 4)];
     assert!(matches!(
         check(&wrapped, Data(0, i32::MAX - 1, 4)),
@@ -211,6 +218,7 @@ fn markers_are_fenced() {
             "{version} {epoch}"
         );
     }
+
     // The same marker again, as a coordinator sends that does not know whether it was written.
     let ended = [Transactional(3, 0, 1), Commit(4, 0)];
     assert_eq!(check_with(&ended, Commit(4, 0), FirstSequence::Any, 2), NEW);
@@ -248,6 +256,7 @@ fn unstable_from_the_first_record_until_the_end_is_replicated() {
     assert_eq!(play(2, Abort(0, 0), 20), (Some(10), Some(15)));
     assert_eq!(play(3, Commit(0, 0), 21), (Some(15), Some(22)));
     assert_eq!(play(1, Data(0, 10, 1), 23), (None, None));
+
     // A marker that ends nothing.
     assert_eq!(play(4, Commit(0, 0), 0), (None, None));
 }
@@ -262,6 +271,7 @@ fn what_is_applied_can_be_undone() {
         Abort(1, 3),
         Data(1, 4, 1),
     ];
+
     let mut producers = Producers::default();
     let mut history = Vec::new();
     for (offset, step) in (0..).step_by(10).zip(steps) {
@@ -270,6 +280,7 @@ fn what_is_applied_can_be_undone() {
         let (_, undo) = producers.apply(&header, marker.as_ref());
         history.push((before, undo));
     }
+
     for (before, undo) in history.into_iter().rev() {
         producers.undo(&undo);
         assert_eq!(format!("{producers:?}"), before);
@@ -284,6 +295,7 @@ fn silent_producers_are_forgotten_unless_a_transaction_is_open() {
         header.producer_id = ProducerId(id);
         producers.apply(&header, None);
     }
+
     // They were heard before the first check; that their records say 1000 means nothing.
     for (now_ms, expected) in [(50_000, &[1, 2][..]), (50_999, &[1, 2]), (51_000, &[2])] {
         producers.expire(now_ms, 1000);
@@ -326,6 +338,7 @@ fn a_snapshot_knows_when_a_producer_was_silent() {
             },
         );
     }
+
     // No time is not long ago, and one ahead of the clock is now.
     for (now_ms, expected) in [(2000, &[2, 3, 4][..]), (2999, &[3, 4]), (3000, &[])] {
         producers.expire(now_ms, 1000);

@@ -176,6 +176,7 @@ mod tests {
             b"t-0ab",
         ]
         .concat();
+
         let frame = [
             &MARKER.to_be_bytes()[..],
             &[0, 0, 0, 36],
@@ -184,6 +185,7 @@ mod tests {
         .concat();
         assert_eq!(encoded(MARKER, &[entry(b"ab")]), [frame, body].concat());
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
+
         let name = FileName::parse("mainstem-12-8122334455667788.wal");
         assert_eq!(
             name,

@@ -69,6 +69,7 @@ pub(crate) fn replay(
         .filter_map(|entry| FileName::parse(&entry.name))
         .collect();
     names.cold_sort();
+
     let (has_met_damage, restored_bytes, ends) = Default::default();
     let mut replay = Replay {
         directory,
@@ -76,6 +77,7 @@ pub(crate) fn replay(
         restored_bytes,
         ends,
     };
+
     for name in &names {
         let path = name.path_in(&directory.path);
         let say_to_keep = |_: &Error| {
@@ -85,6 +87,7 @@ pub(crate) fn replay(
                  make room on the disk or repair it, and start again"
             );
         };
+
         let removed = if !was_orderly && replay.apply(*name).inspect_err(say_to_keep)? {
             directory.fs.remove_file(&path)
         } else {
@@ -99,12 +102,14 @@ pub(crate) fn replay(
         };
         removed.map_err(|error| directory.failed(&path, &error))?;
     }
+
     let bytes = replay.restored_bytes.into_inner();
     if bytes > 0 {
         // It was more than a kill, whatever it looks like. Logs without copies may have lost something.
         directory.last_run.doubt();
         tracing::info!(directory = %directory.path.display(), bytes, "records were restored from the write-ahead log");
     }
+
     // Also without files: a process that was killed may have removed one, which must not come back.
     if !was_orderly || !names.is_empty() {
         directory.sync_names()?;
@@ -176,6 +181,7 @@ fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> 
                 });
             }
         };
+
         let copy = copies.entry((entry.folder, entry.base)).or_default();
         copy.topic_id = entry.topic_id;
         match copy
@@ -202,6 +208,7 @@ impl Replay<'_> {
         let all_fit = AtomicBool::new(true);
         let (copies, is_damaged) = read(directory, name)?;
         self.has_met_damage |= is_damaged;
+
         let threads = directory.wal.threads_for(copies.len());
         parallel::try_each(Vec::from_iter(copies), threads, |((folder, base), copy)| {
             let path = segment_path(directory, &folder, base);
@@ -235,6 +242,7 @@ impl Replay<'_> {
         if !fs::is_folder(fs, folder)? || !is_of_topic(fs, folder, copy.topic_id)? {
             return Ok(false);
         }
+
         let mut length = None;
         let mut next_base = Offset::MAX;
         for entry in fs.list(folder)? {
@@ -246,10 +254,12 @@ impl Replay<'_> {
                 _ => {}
             }
         }
+
         // Retention removes a segment only when a later one is there.
         let Some(mut length) = length else {
             return Ok(next_base < Offset::MAX);
         };
+
         let path = folder.join(names::file_name(base.0, suffix::LOG));
         let file = fs.open(&path, Access::Existing)?;
         for range in &copy.ranges {
@@ -257,6 +267,7 @@ impl Replay<'_> {
             if position > length && !self.has_met_damage {
                 return Ok(false);
             }
+
             let Some(lost) = range.lost_bytes(&*file, next_base)? else {
                 return Ok(false);
             };
@@ -267,6 +278,7 @@ impl Replay<'_> {
                     "records are lost, because their copy in the write-ahead log is damaged",
                 );
             }
+
             // Also what seems to be there: after a failed write, the page cache has what the disk lacks.
             range.write_to(&*file)?;
             length = length.max(range.end());
@@ -303,6 +315,7 @@ impl CopiedRange {
             let Some(batch) = self.batches.get(at..at + header.size_in_bytes()) else {
                 return Ok(None);
             };
+
             let found = &present[at..at + batch.len()];
             let position = self.position + at as u32;
             if found != batch {
@@ -315,6 +328,7 @@ impl CopiedRange {
                     || whole_batch(file, position, u32::MAX)?
                         .is_none_or(|other| other.crc == header.crc)
                         && (at > 0 || walk_to(file, position)?.0 == position);
+
                 // Compaction moves later batches to the front of a closed segment.
                 let is_passed = at == 0
                     && next_base < Offset::MAX

@@ -53,6 +53,7 @@ fn open_with(fs: &MemoryFileSystem, segments: &[Segment]) -> (LogManager, Arc<Lo
     {
         fs.remove_file(&file(&name)).unwrap();
     }
+
     for Segment { base, bytes } in segments {
         fs.plant(file(&format!("{base:020}.log")), bytes.clone());
     }
@@ -95,6 +96,7 @@ fn shown(segments: &[Segment]) -> Vec<String> {
                 batch.delete_horizon().is_some(),
                 batch.max_timestamp,
             ));
+
             let text = |bytes: Option<&[u8]>| bytes.map(|bytes| bytes.escape_ascii().to_string());
             for record in batch.records(1 << 22).unwrap().iter() {
                 let record = record.unwrap();
@@ -129,6 +131,7 @@ fn what_stays_is_what_kafka_leaves() {
         lines[0] += shown(&before).len();
         lines[1] += shown(&after).len();
         clean(&log, NOW);
+
         let found = segments(&fs);
         same(&shown(&found), &shown(&after), partition);
         let bases = |segments: &[Segment]| {

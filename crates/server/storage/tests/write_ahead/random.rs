@@ -160,6 +160,7 @@ fn check(disk: &MemoryFileSystem, before: &[Content], after: &[Content], context
             assert!(was_there, "{context}: {base} has come back");
         }
     }
+
     assert_eq!(
         files_ending(disk, ".wal.set-aside").len(),
         0,
@@ -180,6 +181,7 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
                 &TopicPartition::new("t", random.below(LOGS as u64) as i32),
             )
         };
+
         for step in 0..30 {
             for _ in 0..random.below(12) {
                 let log = any_log(random);
@@ -188,6 +190,7 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
                     acknowledge(&log).unwrap();
                 }
             }
+
             let log = any_log(random);
             let action = random.below(10);
             let before = contents(&manager);
@@ -199,12 +202,14 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
             });
             act(action, random, &manager, &log);
             fs.stop_interrupting();
+
             let during = disks.recv().ok();
             let after = contents(&manager);
             let context = format!("seed {seed}, step {step}, action {action}");
             during
                 .iter()
                 .for_each(|disk| check(disk, &before, &after, &format!("during {context}")));
+
             let disk = fs.crash(loss);
             replays += files_ending(&disk, ".wal").len();
             check(&disk, &after, &after, &context);

@@ -26,6 +26,7 @@ fn check(version: Version, steps: &str, may_lack_marker: bool, expected: Resolut
                 may_lack_marker,
             });
         }
+
         match step {
             'w' | 'W' => drop(player.act(add(epoch, version)).unwrap()),
             'c' | 'a' => {
@@ -43,6 +44,7 @@ fn check(version: Version, steps: &str, may_lack_marker: bool, expected: Resolut
             _ => player.write_markers(),
         }
     }
+
     player.reload();
     assert_eq!(
         player.ask(Request::Resolve(open.unwrap())),

@@ -107,6 +107,7 @@ fn play(events: Vec<Event>) {
                 first_token = player.next_token;
             }
         }
+
         for (id, token) in
             unanswered.extract_if(.., |(_, token)| player.responses.contains_key(token))
         {
@@ -115,6 +116,7 @@ fn play(events: Vec<Event>) {
                 known[id].push(next);
             }
         }
+
         let live = state_of(player.driver.core());
         assert_eq!(state_of(replayed(&player.log.records).core()), live);
         assert_eq!(
@@ -122,6 +124,7 @@ fn play(events: Vec<Event>) {
             live
         );
     }
+
     settle(&mut player, first_token);
     check_prefixes(&player.log.records);
 }
@@ -139,6 +142,7 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
                 assert!(matches!(before.state, State::Empty | State::Complete(_)));
                 continue;
             };
+
             assert!(
                 (after.producer.id, after.producer.epoch)
                     >= (before.producer.id, before.producer.epoch)
@@ -160,12 +164,14 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
                 }
             }
         }
+
         for effect in &player.markers {
             assert_eq!(
                 (State::Prepare(effect.end), effect.after > Offset::ZERO),
                 (after[&effect.id].state, true)
             );
         }
+
         settle(&mut player, 0);
         before = after;
     }

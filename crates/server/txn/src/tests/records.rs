@@ -23,6 +23,7 @@ fn version_1_is_written() {
     let timeout = TIMEOUT_MS.to_be_bytes();
     let status = b"\x01";
     let topics = b"\x02\x02t\x02\0\0\0\0\0";
+
     // Two tagged fields: the previous producer id, and the client's version.
     let tags = [b"\x02\0\x08", &one[..], b"\x02\x02\0\x02"].concat();
     let expected = record(

@@ -50,6 +50,7 @@ fn the_last_epoch_leads_to_a_new_id_wherever_the_shard_is_reloaded() {
         assert_eq!(player.act(end(32_766, decided, V2)), continues(2, 0));
         reload(&mut player, 1);
         assert_eq!(player.markers[0].producer, producer(1, 32_767));
+
         let next = Action::Add(producer(2, 0), partitions(&[0]), V2);
         let early = player.begin(next.clone());
         player.pass(100);
@@ -105,6 +106,7 @@ fn an_unwritable_log_uses_up_no_epochs() {
         );
         player.pass(1000);
     }
+
     assert_eq!(
         (player.state(), player.markers.len()),
         ((State::Ongoing, 0), 0)

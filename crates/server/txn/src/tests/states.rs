@@ -38,6 +38,7 @@ fn check(version: Version, action: &Action, expected: [&str; 6]) {
             Some(Err(Error::UnknownProducer(_))) => "unknown".to_owned(),
             Some(Err(error)) => error.to_string(),
         };
+
         match player.state() {
             after if after == (state, 5) => response,
             (state, epoch) => format!("{response}, {} {epoch}", state.name()),
@@ -55,6 +56,7 @@ fn partitions_are_added_and_verified() {
             &add(5, version),
             [begun, "ok", "wait", "wait", begun, begun],
         );
+
         let verify = |epoch, index| Action::Verify(producer(1, epoch), partitions(&[index]));
         check(
             version,
@@ -70,6 +72,7 @@ fn partitions_are_added_and_verified() {
             check(version, &add(epoch, version), ["fenced"; 6]);
             check(version, &verify(epoch, 0), ["fenced"; 6]);
         }
+
         check(
             version,
             &Action::Add(producer(9, 5), partitions(&[0]), version),
@@ -142,6 +145,7 @@ fn init_bumps_the_epoch_and_aborts_what_is_open() {
         check(version, &init(Some(producer(1, 3))), ["fenced"; 6]);
         check(version, &init(Some(producer(9, 5))), ["fenced"; 6]);
     }
+
     check(V1, &init(Some(producer(1, 4))), ["fenced"; 6]);
     check(
         V2,
@@ -251,6 +255,7 @@ fn a_transaction_times_out_from_its_first_partition() {
         if reloads {
             player.reload();
         }
+
         player.pass(29_999);
         assert_eq!(player.state(), (State::Ongoing, 5));
         player.pass(1);
@@ -290,12 +295,14 @@ fn only_idle_ids_expire() {
         player.pass(3_600_000);
         player.log.refusal = None;
         player.pass(100);
+
         let is_idle = matches!(state, State::Empty | State::Complete(_));
         assert_eq!(
             player.ask(Request::Describe(ID)) == Err(Error::NotFound),
             is_idle,
             "{state:?}"
         );
+
         if is_idle {
             assert!(matches!(
                 player.act(add(5, V2)),
@@ -326,6 +333,7 @@ fn ids_and_timeouts_have_limits() {
             "{timeout_ms}"
         );
     }
+
     for (length, is_valid) in [(0, false), (32_767, true), (32_768, false)] {
         let token = player.begin_for(&"x".repeat(length).into(), init(None));
         assert_eq!(

@@ -43,6 +43,7 @@ pub(super) async fn search(access: Access, Query(parameters): Query<Parameters>)
     search.since_ms = since;
     [search.user, search.event, search.text] =
         [user, event, text].map(|value| value.filter(|text| !text.is_empty()));
+
     match tokio::time::timeout(TIMEOUT, search.run(&access.cluster)).await {
         Ok(Ok(report)) => Ok(Json(json!(report))),
         Ok(Err(audit::Error::Client(error))) => Err(error.into()),
@@ -65,6 +66,7 @@ pub(super) async fn describe_change(
     {
         return Ok(next.run(request).await);
     }
+
     let (parts, body) = request.into_parts();
     // `web` has read the whole body, within its limit.
     let body = to_bytes(body, usize::MAX)

@@ -26,6 +26,7 @@ pub(super) async fn list(access: Access) -> Reply {
         Box::pin(admin.list_reassignments(None)),
         Box::pin(inspect::marks(admin, &serving)),
     );
+
     let mut leaders = BTreeMap::<_, usize>::new();
     let mut replicas = BTreeMap::<_, usize>::new();
     for partition in topics?.iter().flat_map(|topic| &topic.partitions) {
@@ -38,6 +39,7 @@ pub(super) async fn list(access: Access) -> Reply {
             .iter()
             .for_each(|node| *replicas.entry(*node).or_default() += 1);
     }
+
     let mut dirs: BTreeMap<_, _> = dirs.into_iter().collect_map();
     let brokers = cluster.brokers.iter().map(|broker| {
         json!({
@@ -51,6 +53,7 @@ pub(super) async fn list(access: Access) -> Reply {
             "dirs": dirs.remove(&broker.id).map(|dirs| part(dirs.map(|dirs| dirs.iter().map(log_dir).collect()))),
         })
     });
+
     let moves = moves.map(|moves| {
         let moves = moves.iter().map(|(at, reassignment)| {
             json!({
@@ -103,6 +106,7 @@ fn members(quorum: &Quorum) -> Value {
             "lastFetch": replica.last_fetch_ms,
         })
     };
+
     let voters = quorum
         .voters
         .iter()

@@ -44,6 +44,7 @@ pub(super) async fn list(access: Access) -> Reply {
             "topics": topics.collect::<Value>(),
         })
     });
+
     let groups: Value = groups.collect();
     Ok(Json(
         json!({ "groups": groups, "problem": visible.groups_problem, "sampling": sampling(&history) }),
@@ -56,6 +57,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         .description;
     let positions = groups::positions(&access.admin, &id, Some(group.group_type)).await?;
     let visible = VisibleCluster::fetch(&access).await?;
+
     // In a share group, several members read one partition.
     let mut owners = BTreeMap::<&TopicPartition, Vec<&str>>::new();
     for member in &group.members {
@@ -64,6 +66,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
             .iter()
             .for_each(|at| owners.entry(at).or_default().push(&member.client_id));
     }
+
     let known: BTreeSet<&TopicPartition> =
         positions.keys().chain(owners.keys().copied()).collect_set();
     let names: BTreeSet<_> = known.iter().map(|at| &at.topic).collect_set();
@@ -83,6 +86,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
                 .max(0),
         )
     };
+
     let counter = access
         .console
         .sampler
@@ -113,6 +117,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
             "owners": owners.get(at).map_or(&[][..], Vec::as_slice),
         })
     });
+
     let history = access.console.sampler.history();
     let reading = visible
         .group_topics(&history)

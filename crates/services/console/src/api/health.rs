@@ -64,12 +64,14 @@ fn encode(report: &Report, encoder: &mut Encoder) {
             );
         }
     }
+
     let mut family = encoder.family(
         "mainstem_health_finding",
         Kind::Gauge,
         "1 for each reason why a part is not healthy.",
     );
     let mut written = BTreeSet::new();
+
     for problem in report
         .findings
         .iter()
@@ -105,12 +107,14 @@ async fn report(access: &Access, max_wait: Duration) -> Report {
         };
         Server::new(part, name, origin, Arc::new(endpoint))
     };
+
     let mut servers = Vec::from_iter(
         settings
             .connect
             .iter()
             .map(|(name, it)| server(Part::Connectors, name.clone(), it)),
     );
+
     for (part, upstream) in [
         (Part::Queries, &settings.sql),
         (Part::Registry, &settings.registry),
@@ -121,6 +125,7 @@ async fn report(access: &Access, max_wait: Duration) -> Report {
                 .map(|it| server(part, it.url().to_string(), it)),
         );
     }
+
     let platform = Platform::new(access.cluster.clone(), servers, |error| {
         terminal::with_causes(error)
     });

@@ -40,6 +40,7 @@ pub(super) async fn plan(access: Access, Query(Group { id }): Query<Group>, byte
             )));
         }
     };
+
     let selections: Vec<_> = topics
         .into_iter()
         .map(|topic| PartitionSelection {
@@ -47,6 +48,7 @@ pub(super) async fn plan(access: Access, Query(Group { id }): Query<Group>, byte
             partitions: Vec::new(),
         })
         .collect();
+
     let plan = Box::pin(Plan::new(&access.admin, &id, &selections, &target)).await?;
     let offsets = plan.offsets().iter().map(|new| {
         json!({
@@ -86,6 +88,7 @@ pub(super) async fn commit(
             integer("an offset", &offset)?,
         );
     }
+
     let plan = Box::pin(Plan::new(&access.admin, &id, &[], &Target::Each(offsets))).await?;
     if let Some((new, bound)) = plan
         .offsets()
@@ -105,6 +108,7 @@ pub(super) async fn commit(
         );
         return Err(Error::new(StatusCode::CONFLICT, message));
     }
+
     plan.execute(&access.admin).await?;
     done(&access)
 }

@@ -47,6 +47,7 @@ pub(super) async fn set_password(access: Access, bytes: Bytes) -> Reply {
             "a user needs a password and at least one mechanism",
         ));
     }
+
     // Kafka takes one change for a user in a request.
     for mechanism in mechanisms {
         let mechanism: ScramMechanism = mechanism.parse()?;
@@ -119,6 +120,7 @@ impl Acl {
         {
             return Err(Error::bad_request("an ACL cannot have `ANY` or `MATCH`"));
         }
+
         let pattern = ResourcePattern {
             resource_type,
             name: self.name,

@@ -65,6 +65,7 @@ pub(super) async fn list(access: Access) -> Result<Response> {
         let (count, lag) = readers.entry(topic).or_default();
         (*count, *lag) = (*count + 1, progress.current_lag.max(*lag));
     }
+
     let topics = visible.topics.iter().map(|topic| {
         let sampled = history.topics.get(&topic.name);
         let (groups, lag) = readers.get(&*topic.name).copied().unwrap_or_default();
@@ -121,6 +122,7 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
         )),
         Box::pin(VisibleCluster::fetch(&access)),
     );
+
     let visible = visible?;
     let logs = ends
         .iter()
@@ -151,6 +153,7 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
             "isEstimate": counts.get(&at).is_some_and(|count| !count.is_exact),
         })
     });
+
     let history = access.console.sampler.history();
     let mut groups = Vec::new();
     let mut progress = Vec::new();
@@ -166,6 +169,7 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
             "pace": LagSummary::of(&history, &[found]),
         }));
     }
+
     let sampled = history.topics.get(&topic.name);
     Ok(Json(json!({
         "name": name,

@@ -85,6 +85,7 @@ impl Counters {
                 .iter()
                 .map(|(at, end)| ((None, at.clone()), *end)),
         );
+
         for (id, group) in &sample.groups {
             for (at, position) in group.positions.iter().flatten() {
                 let Some(end) = sample.ends.get(at) else {
@@ -100,6 +101,7 @@ impl Counters {
                 );
             }
         }
+
         ranges.extend(
             self.previous
                 .iter()

@@ -69,6 +69,7 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
                 },
             )
         };
+
         let group: &mut GroupSample = found.entry(listing.group_id.clone()).or_default();
         group.positions = positions
             .ok()
@@ -80,6 +81,7 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
             _ => consumer.push(listing.group_id),
         }
     }
+
     let mut set_members = |id: String, members| {
         if let Some(group) = found.get_mut(&id) {
             group.members = members;
@@ -129,6 +131,7 @@ impl TimeLags {
             let offsets: BTreeMap<_, _> = lagging
                 .map(|(at, position)| (at.clone(), position.offset))
                 .collect_map();
+
             // An age of 0 says that there was no record. There may be one now.
             let is_current = self.0.get(id).is_some_and(|known| {
                 known.offsets == offsets
@@ -145,6 +148,7 @@ impl TimeLags {
                     },
                 );
             }
+
             for (at, position) in positions {
                 let known = self
                     .0

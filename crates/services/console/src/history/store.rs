@@ -135,6 +135,7 @@ impl History {
         self.problem = None;
         self.times.push_back(time);
         self.times.retain(|at| *at >= horizon);
+
         let mut earlier = std::mem::take(&mut self.topics);
         for name in sample.topics {
             let mut topic = earlier.remove(&name).unwrap_or_default();
@@ -154,6 +155,7 @@ impl History {
                         .map(|start| sample.counts.of(at, *start..*end)),
                 );
             }
+
             let total = Count::total(records);
             topic.records = total.map(|total| total.records);
             topic.is_estimate = total.is_some_and(|total| !total.is_exact);
@@ -163,6 +165,7 @@ impl History {
             }
             self.topics.insert(name, topic);
         }
+
         self.groups.retain(|id, _| sample.groups.contains_key(id));
         for (id, sampled) in sample.groups {
             self.groups
@@ -238,6 +241,7 @@ impl GroupHistory {
                 .for_each(|topic| (topic.current_lag, topic.lag_ms) = (None, None));
             return;
         };
+
         let mut earlier = std::mem::take(&mut self.topics);
         for name in positions.keys().map(|at| &at.topic) {
             if self.topics.contains_key(name) {
@@ -247,6 +251,7 @@ impl GroupHistory {
             let mut read = 0_i64;
             let mut lag = Some(0_i64);
             let mut lag_ms = Some(0);
+
             for (at, position) in of_topic(positions, name) {
                 read = read.saturating_add(
                     counts
@@ -260,10 +265,12 @@ impl GroupHistory {
                     .zip(position.lag_ms)
                     .map(|(most, lag_ms)| lag_ms.max(most));
             }
+
             topic.read.increase(time, read, horizon);
             if let Some(lag) = lag {
                 topic.lag.set(time, lag.max(0), horizon);
             }
+
             (topic.current_lag, topic.lag_ms) = (lag, lag_ms);
             self.topics.insert(Arc::clone(name), topic);
         }

@@ -100,6 +100,7 @@ mod tests {
             (found.next(), found.code_verifier()),
             ("topics/a.b?q=%3B;", mine.code_verifier())
         );
+
         for state in [
             other.state(),
             mine.state()[..20].to_owned(),

@@ -120,6 +120,7 @@ impl Provider {
             ("code_challenge", &attempt.code_challenge()),
             ("code_challenge_method", "S256"),
         ];
+
         let further = parameters
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()));
@@ -234,6 +235,7 @@ impl Provider {
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()));
         form.extend(further.filter(|(name, _)| TOKEN_PARAMETERS.contains(name)));
+
         let secret = client_secret.as_ref().map(Into::into);
         oauth::Client {
             id: client_id.clone(),
@@ -273,12 +275,14 @@ impl Provider {
                 response.status.as_u16()
             ))
         })?;
+
         if metadata.issuer.trim_end_matches('/') != issuer {
             return Err(unusable(format!(
                 "it calls itself `{}`, and not `{issuer}`",
                 metadata.issuer
             )));
         }
+
         // A browser is sent to two of them, so they must not be scripts. An issuer with TLS keeps it for the secrets.
         let is_usable = |url: &&String| {
             (url.starts_with("https://")
@@ -286,6 +290,7 @@ impl Provider {
                 && url.bytes().all(|byte| byte.is_ascii_graphic())
         };
         let endpoints = [&metadata.authorization_endpoint, &metadata.token_endpoint];
+
         if let Some(url) = endpoints
             .into_iter()
             .chain(&metadata.end_session_endpoint)

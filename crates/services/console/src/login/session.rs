@@ -97,6 +97,7 @@ impl Sessions {
                 .min_by_key(|other| other.started)
                 .filter(|_| all.len() >= MAX_SESSIONS)
         };
+
         if let Some(oldest) = oldest.cloned() {
             oldest.end();
             all.remove(&hash(&oldest.id));
@@ -239,6 +240,7 @@ impl Grant {
         let Some(refresh_token) = self.due_refresh_token() else {
             return;
         };
+
         let renewed = self.provider.refresh(&refresh_token).await;
         let mut tokens = self.tokens.lock();
         match renewed {

@@ -83,6 +83,7 @@ impl Tokens {
         if claims["iss"] != expected.issuer {
             return Err("its ID token names another issuer");
         }
+
         if !is_audience
             || claims
                 .get("azp")
@@ -90,12 +91,14 @@ impl Tokens {
         {
             return Err("its ID token is for another client");
         }
+
         if claims["nonce"] != expected.nonce {
             return Err("its ID token belongs to another sign-in");
         }
         if jwt::time_ms(&claims["exp"]).is_none_or(|expiry| expiry < now_ms - CLOCK_SKEW_MS) {
             return Err("its ID token has expired; compare the clocks");
         }
+
         let subject = claims["sub"]
             .as_str()
             .ok_or("its ID token has no subject")?;
@@ -176,6 +179,7 @@ mod tests {
         };
         assert_eq!(identity("aud", json!(["b", "c"])).as_deref(), Ok("7"));
         assert_eq!(identity("email", json!("a@b")).as_deref(), Ok("a@b"));
+
         for (claim, value) in [
             ("iss", json!("j")),
             ("aud", json!(["b"])),

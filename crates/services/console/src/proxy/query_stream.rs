@@ -27,6 +27,7 @@ impl TokenRenewal {
         else {
             return std::future::pending().await;
         };
+
         loop {
             tokio::time::sleep(RENEWAL_INTERVAL).await;
             let Ok(credentials) = web::Session::credentials(&*session).await else {

@@ -93,11 +93,13 @@ impl Decoder {
         let Some(id) = id.filter(|id| id.number().is_none_or(|number| number > 0)) else {
             return Ok(None);
         };
+
         let Some((registry, decoders)) = &mut self.registry else {
             return Err(
                 "the record seems to have a schema; start the console with --registry".to_owned(),
             );
         };
+
         match self.ids.get(&id) {
             Some(found) => found.clone()?,
             None if self.failed_ids >= MAX_FAILED_IDS => {
@@ -115,6 +117,7 @@ impl Decoder {
                 self.ids.entry(id).or_insert(found).clone()?;
             }
         }
+
         let mut text = String::new();
         let decoded = decoders[form as usize]
             .to_json(bytes, id_header, &mut text)
@@ -161,6 +164,7 @@ mod tests {
         ]
         .concat();
         let mut decoder = Decoder::new(Some(registry), Format::Auto, Format::Auto);
+
         for (bytes, format, text, has_problem) in [
             (&b"tea"[..], "text", "tea", false),
             (b"", "text", "", false),

@@ -65,6 +65,7 @@ impl Filter {
         {
             return false;
         }
+
         view.begin_record(&mut record.headers.map(|header| (header.key, header.value)));
         let form = view.form;
         let mut part = |side: Side, is_compared: bool| {
@@ -75,6 +76,7 @@ impl Filter {
                 .then(|| decode(view, side, form, record))
                 .flatten()
         };
+
         let parts = [
             part(Side::Key, self.key.is_some()),
             part(Side::Value, false),
@@ -90,6 +92,7 @@ impl Filter {
                     .and_then(|form| decode(view, Side::Key, form, record))
                     .is_some_and(|other| other.field.is_key(wanted))
         };
+
         let matches = self.key.as_ref().is_none_or(has_key)
             && self.has_text(view, &parts, record)
             && self.meets_condition(
@@ -101,6 +104,7 @@ impl Filter {
                     value,
                 },
             );
+
         let problem = key
             .iter()
             .chain(&value)
@@ -120,6 +124,7 @@ impl Filter {
             .record
             .headers
             .filter(|header| condition.reads_header(header.key));
+
         if view.has_mask()
             && needed.any(|it| {
                 it.value
@@ -131,6 +136,7 @@ impl Filter {
                 .0 += 1;
             return false;
         }
+
         condition.matches_either(subject, &mut || {
             let form = [subject.key, subject.value]
                 .into_iter()

@@ -95,6 +95,7 @@ impl Mask {
                 .map(|_| "its schema is not available, or does not fit".to_owned());
             return Some(Field { problem, ..whole() });
         }
+
         let Some(mut json) = document(&field.text) else {
             return (root == "value" || field.text.contains('{')).then(whole);
         };
@@ -120,6 +121,7 @@ impl Mask {
             *json = Json::String(HIDDEN.into());
             return true;
         }
+
         let mut is_changed = false;
         let length = path.len();
         match json {
@@ -187,6 +189,7 @@ mod tests {
         )
         .unwrap();
         assert!(Mask::of(&rules, &["other"]).is_none());
+
         let mask = Mask::of(&rules, &["shop-users"]).unwrap();
         for (root, text, expected) in [
             ("value", r#"{"number":1.10}"#, None),

@@ -139,6 +139,7 @@ mod tests {
         (0..)
             .zip(partitions)
             .for_each(|(index, times)| cursor.set(index, 0..times.len() as i64));
+
         let mut all = Vec::new();
         while !cursor.is_empty() {
             let window = cursor.window(direction, width);
@@ -160,6 +161,7 @@ mod tests {
                     );
                 }
             }
+
             let (records, covered) = page.finish();
             assert!((1..=limit).contains(&records.len()));
             all.extend(records);
@@ -186,6 +188,7 @@ mod tests {
             &[5, 5, 5, 5],
             &[i64::MAX, 0, i64::MIN],
         ];
+
         for direction in [Direction::Forward, Direction::Backward] {
             for (limit, width) in (1..8).flat_map(|limit| (1..8).map(move |width| (limit, width))) {
                 let all = read(&partitions, direction, limit, width);

@@ -51,6 +51,7 @@ pub(crate) async fn import(access: Access, Path(topic): Path<String>, bytes: Byt
             }
         }
     }
+
     let unsent = deliveries.len()..records.len();
     for (index, delivery) in deliveries.into_iter().enumerate() {
         if let Err(error) = delivery.wait().await {
@@ -58,6 +59,7 @@ pub(crate) async fn import(access: Access, Path(topic): Path<String>, bytes: Byt
             failed.push(index);
         }
     }
+
     failed.extend(unsent);
     access.console.sampler.refresh();
     Ok(Json(json!({ "failed": failed, "problem": problem })))
@@ -92,6 +94,7 @@ async fn send(producer: &Producer, topic: &str, record: &EncodedRecord) -> Resul
             value: value.as_deref(),
         })
         .collect();
+
     let EncodedRecord {
         partition,
         timestamp,

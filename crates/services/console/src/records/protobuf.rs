@@ -82,6 +82,7 @@ fn read_rule(section: &Section) -> Result<MessageTypes, Refusal> {
         .into_iter()
         .map(PathBuf::from)
         .collect();
+
     // Imports are relative to the root of a tree of files, which is somewhere above each of them.
     folders.extend(path.ancestors().skip(1).map(Path::to_owned));
     let mut imports = Imports {
@@ -104,6 +105,7 @@ fn read_rule(section: &Section) -> Result<MessageTypes, Refusal> {
             name: name.to_owned(),
         }))
     };
+
     let first = section
         .get(KEY)
         .is_none()
@@ -129,6 +131,7 @@ impl Imports {
                 continue;
             }
             self.seen.push(name.clone());
+
             let found = self
                 .folders
                 .iter()

@@ -55,6 +55,7 @@ async fn run(access: Access, queue: String, request: Request) -> Reply {
             .map(|sends| if sends { InDoubt::Send } else { InDoubt::Skip }),
         ..dead_letters::Options::default()
     };
+
     let _turn = access.console.replay_lock.lock().await;
     let replay = Box::pin(Replay::prepare(&access.cluster, produce::config(), options)).await?;
     let (report, result) = match request.record {
@@ -81,6 +82,7 @@ async fn run(access: Access, queue: String, request: Request) -> Reply {
             )
         }
     };
+
     let problem = result.err().map(|error| terminal::with_causes(&error));
     Ok(Json(
         json!({ "sent": report.sent, "skipped": report.skipped, "problem": problem }),

@@ -32,6 +32,7 @@ pub(super) async fn search(
 ) -> Result<&'static str> {
     let started = Instant::now();
     let total = cursor.len().max(1);
+
     // Up to every second offset is the marker of a transaction.
     let mut width = 2 * limit as i64;
     loop {
@@ -43,11 +44,13 @@ pub(super) async fn search(
             (scanner, page) =
                 read_window(reader, scanner, page, &window, width, done(&cursor)).await?;
         }
+
         let (records, covered) = page.finish();
         limit -= records.len();
         cursor.advance(direction, &covered);
         let lines;
         (scanner, lines) = scanner.render(records).await?;
+
         let position = line(&json!({ "cursor": cursor.to_string() }));
         reader
             .send(lines + &position + &scanner.progress(done(&cursor), 0))
@@ -83,6 +86,7 @@ async fn read_window(
                 "the brokers have sent no records for {STALL_TIMEOUT:?}"
             )));
         }
+
         let positions: Vec<_> = batches
             .iter()
             .map(|it| (it.at.clone(), it.position_behind().offset))
@@ -94,6 +98,7 @@ async fn read_window(
                 consumer.unassign(&at);
             }
         }
+
         if last_progress.elapsed() > PROGRESS_INTERVAL {
             reader.send(scanner.progress(done, 0)).await;
             last_progress = Instant::now();

@@ -109,6 +109,7 @@ impl Scanner {
             if !page.wants_from(partition, record.offset.0) {
                 break;
             }
+
             self.scanned += 1;
             if self.filter.matches(&mut self.view, partition, &record) {
                 self.matched += 1;
@@ -117,6 +118,7 @@ impl Scanner {
                     found.is_replayed =
                         replays.contains(&batch.at, found.offset, connector_of(&record));
                 }
+
                 let bytes = found.size();
                 page.add(
                     partition,
@@ -159,6 +161,7 @@ impl Scanner {
                 .iter()
                 .map(|(key, value)| (&key[..], value.as_deref())),
         );
+
         let content = [found.key.as_deref(), found.value.as_deref()];
         let [key, value] = [Side::Key, Side::Value].map(|side| {
             let id_header = found
@@ -170,6 +173,7 @@ impl Scanner {
                 .side(side, self.view.form, content, id_header)
                 .map(|part| self.view.describe(&part, max_length))
         });
+
         let headers = found.headers.iter().take(max_headers).map(|(key, value)| {
             let value = value.as_ref().map(|value| {
                 self.view

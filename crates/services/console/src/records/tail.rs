@@ -40,6 +40,7 @@ pub(super) async fn follow(
                 .for_each(|it| cursor.set(it.at.partition, it.position_behind().offset..i64::MAX));
             (scanner, page) = scanner.scan(page, batches).await?;
         }
+
         let is_quiet = scanner.scanned == scanned;
         if last_check.elapsed() > CHECK_INTERVAL {
             if is_quiet {
@@ -53,10 +54,12 @@ pub(super) async fn follow(
         } else if is_quiet {
             continue;
         }
+
         let (records, _) = page.finish();
         sent += records.len() as u64;
         let lines;
         (scanner, lines) = scanner.render(records).await?;
+
         let position = line(&json!({ "cursor": cursor.to_string() }));
         reader
             .send(lines + &position + &scanner.progress(None, scanner.matched - sent))

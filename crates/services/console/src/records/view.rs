@@ -64,6 +64,7 @@ impl View {
                 format!("the topic {topic} has masked fields, so its formats cannot be chosen");
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
+
         Ok(Self {
             decoder: Decoder::new(access.registry()?, key_format, value_format),
             console: Shared::clone(&access.console),
@@ -126,6 +127,7 @@ impl View {
     ) -> Option<Part<'a>> {
         let bytes = content[side as usize]?;
         let format = self.formats[side as usize];
+
         // In an envelope, a map may be a list of pairs, in which a mask would not find its names.
         let form = if self.has_mask() {
             Form::Readable
@@ -182,6 +184,7 @@ impl View {
                 ..Field::new("coordinator", text, bytes)
             });
         }
+
         // The id of a schema begins with these bytes, and no message does.
         let message = self.message_types[side as usize]
             .as_ref()

@@ -57,6 +57,7 @@ fn review(
             "a further cluster cannot have this setting",
         );
     }
+
     if let Some(key) = section
         .settings
         .keys()
@@ -68,6 +69,7 @@ fn review(
             "it would replace an inherited mask; give the rule another name",
         );
     }
+
     if section.name == first.name {
         return refuse(
             "*",
@@ -75,10 +77,12 @@ fn review(
             &format!("the first cluster has this name; change `{NAME}`"),
         );
     }
+
     let mut own = properties.clone();
     own.retain(|key, _| INHERITED.iter().any(|it| key.starts_with(it)));
     own.extend(section.settings.clone());
     own.insert(NAME.to_owned(), section.name.clone());
+
     let mut other = Settings::review(&own)?;
     other.is_read_only |= first.is_read_only;
     if first.security.login.is_some()

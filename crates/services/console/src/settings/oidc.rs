@@ -58,12 +58,14 @@ pub(super) fn read(settings: &Properties, tls: &Tls) -> Result<Option<Provider>,
             )),
         }
     };
+
     let mut scopes: Vec<_> = value(SCOPE)
         .unwrap_or("profile")
         .split([' ', ','])
         .collect();
     scopes.retain(|scope| !["", "openid"].contains(scope));
     scopes.insert(0, "openid");
+
     let mut parameters = Vec::new();
     for (key, value) in settings {
         let Some(name) = key.strip_prefix(PARAMETER_PREFIX) else {
@@ -78,6 +80,7 @@ pub(super) fn read(settings: &Properties, tls: &Tls) -> Result<Option<Provider>,
         }
         parameters.push((name.to_owned(), value.trim().to_owned()));
     }
+
     Ok(Some(Provider::new(ProviderSettings {
         issuer: url(ISSUER, "the URL of the identity provider")?,
         client_id: required(CLIENT_ID, "the id of the console at the identity provider")?

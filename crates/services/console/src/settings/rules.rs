@@ -32,6 +32,7 @@ impl Section {
                 .or_default()
                 .insert(inner.to_owned(), value.clone());
         }
+
         let section = |(name, settings): (&str, _)| Self {
             name: name.to_owned(),
             prefix: format!("{prefix}{name}."),
@@ -74,6 +75,7 @@ impl Section {
                 &format!("a rule has the keys topics, {}", other_keys.join(", ")),
             ));
         }
+
         let topics = self.list("topics");
         let is_regex = |it: &str| it.starts_with(".*") || it.contains("-.*") || it.contains("_.*");
         let is_pattern = |it: &String| is_name(&it.replace(['.', '*'], "_")) && !is_regex(it);

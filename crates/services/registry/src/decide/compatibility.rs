@@ -112,6 +112,7 @@ impl Decider<'_> {
             .map(|last| &last.schema.contract)
             .into_iter()
             .chain([&candidate.contract]);
+
         if config.get("validateFields") == Some(&Value::Bool(true))
             && contracts
                 .into_iter()
@@ -121,12 +122,14 @@ impl Decider<'_> {
                 "reserved fields; set validateFields to false in the config",
             ));
         }
+
         let is_in_group = |version: &&&Arc<Version>| {
             let group = text("compatibilityGroup");
             group.is_none_or(|name| {
                 version.schema.contract.property(name) == candidate.contract.property(name)
             })
         };
+
         for version in earlier.iter().rev().filter(is_in_group).take(level.depth()) {
             let old = &version.schema.contract;
             let mut messages = if old.schema_type == candidate.contract.schema_type {
@@ -139,6 +142,7 @@ impl Decider<'_> {
             } else {
                 vec!["Incompatible because of different schema type".to_owned()]
             };
+
             if messages.is_empty() {
                 continue;
             }
@@ -182,6 +186,7 @@ fn differences(
             "The new schema (the reader) cannot read data of the old one (the writer)",
         ),
     ];
+
     let mut messages = Vec::new();
     for (_, reader, writer, direction) in directions.into_iter().filter(|direction| direction.0) {
         messages.extend(reader.incompatibilities(writer, policy).iter().take(MAX_DIFFERENCES).map(|it| {

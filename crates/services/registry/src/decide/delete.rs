@@ -31,6 +31,7 @@ impl Decider<'_> {
         if version.is_deleted && !is_permanent {
             return Err(soft_deleted(40406, &name));
         }
+
         self.check_writable(subject)?;
         self.check_unreferenced(version, is_permanent, |_| false)?;
         let records = match (is_permanent, version.is_deleted) {
@@ -64,12 +65,14 @@ impl Decider<'_> {
         if versions.is_empty() {
             return Err(soft_deleted(40404, &name));
         }
+
         self.check_writable(subject)?;
         for version in &versions {
             self.check_unreferenced(version, is_permanent, |referrer| {
                 *referrer.subject == *subject
             })?;
         }
+
         let records = match is_permanent {
             false => vec![Record::delete_subject(subject, last.number)],
             true if self.state.has_subject(subject, false) => {
@@ -91,6 +94,7 @@ impl Decider<'_> {
             );
             return Err(ApiError::new(42211, message));
         }
+
         let is_stored = context != subject::DEFAULT_CONTEXT && self.state.is_declared(context);
         let records = if is_stored {
             self.state.tombstones(&Key::Context(context.to_owned()))
@@ -150,6 +154,7 @@ impl Decider<'_> {
         else {
             return Ok(());
         };
+
         let (
             Version {
                 subject, number, ..

@@ -126,6 +126,7 @@ impl Decider<'_> {
         if let Some(known) = schema.fingerprints.get() {
             return Some(*known);
         }
+
         let parsed = self.parse_stored(version).ok()?;
         let resolved = if schema.contract.references.is_empty() {
             None
@@ -161,6 +162,7 @@ impl Decider<'_> {
         let mut resolved = Vec::new();
         let mut names = HashSet::new();
         let mut bytes = 0;
+
         // The path from the schema to the reference at hand. It is no recursion, because a chain can be long.
         let mut path: Vec<(Option<(&str, &Version)>, _)> = vec![(None, references.iter())];
         while let Some((parent, remaining)) = path.last_mut() {
@@ -173,6 +175,7 @@ impl Decider<'_> {
                 path.pop();
                 continue;
             };
+
             let target = self.referenced(
                 parent.map_or(context, |(_, it)| it.context()),
                 reference,
@@ -190,6 +193,7 @@ impl Decider<'_> {
                 );
                 return Err(ApiError::invalid_schema(details));
             }
+
             if !names.insert(reference.name.as_str()) {
                 continue;
             }
@@ -200,6 +204,7 @@ impl Decider<'_> {
                     format!("it references more than {MAX_REFERENCES} schemas or {megabytes} MiB");
                 return Err(ApiError::invalid_schema(details));
             }
+
             path.push((
                 Some((&reference.name, target)),
                 target.schema.contract.references.iter(),

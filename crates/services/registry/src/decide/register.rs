@@ -125,6 +125,7 @@ impl<'a> Decider<'a> {
                 Err(invalid) => error = error.or(Some(invalid)),
             }
         }
+
         Err(error.unwrap_or_else(|| {
             self.state.not_found(
                 &proposal.subject,
@@ -142,6 +143,7 @@ impl<'a> Decider<'a> {
         } = proposal;
         subject::check(subject)?;
         request.validate()?;
+
         let live = self.state.live_versions(subject).rev();
         let live = live.take(if request.version == LATEST {
             1
@@ -167,6 +169,7 @@ impl<'a> Decider<'a> {
                 response: known.number,
             });
         }
+
         let Proposal {
             subject, request, ..
         } = proposal;
@@ -176,6 +179,7 @@ impl<'a> Decider<'a> {
         let version = self.new_version(subject, request, is_import)?;
         let mut candidate =
             self.candidate(subject, proposal, self.with_text(subject, request), &config)?;
+
         if !is_import {
             self.validate(subject, &candidate, &config)?;
             self.inherit(subject, &mut candidate.contract, &config)?;
@@ -186,6 +190,7 @@ impl<'a> Decider<'a> {
                     .insert(VERSION_PROPERTY.to_owned(), version.to_string());
             }
         }
+
         if !is_import && !is_forced {
             let earlier: Vec<_> = self.state.live_versions(subject).collect();
             let messages = self.incompatibilities(&candidate, &earlier, &config)?;
@@ -193,14 +198,17 @@ impl<'a> Decider<'a> {
                 return Err(ApiError::incompatible(subject, &messages));
             }
         }
+
         let (id, contract) = self.id_for(context, request.id(), candidate)?;
         let record = Record::schema(&SchemaValue::new(subject, version, id, contract));
         if record.size() > self.rules.max_record_bytes {
             return Err(self.too_large(record.size()));
         }
+
         let mut records =
             Vec::from_iter((!self.state.is_declared(context)).then(|| Record::context(context)));
         records.push(record);
+
         // As in Confluent's registry, the new version replaces a softly deleted one with the same id.
         for old in self
             .state
@@ -215,6 +223,7 @@ impl<'a> Decider<'a> {
                 }));
             }
         }
+
         Ok(Decision {
             records,
             response: version,
@@ -248,11 +257,13 @@ impl<'a> Decider<'a> {
                 ApiError::not_permitted(format!("Subject {subject} has no version left"))
             });
         }
+
         if !is_import && next != Some(wanted) {
             return Err(ApiError::invalid_schema(
                 "Version is not one more than previous version",
             ));
         }
+
         match self.state.version(subject, wanted, true) {
             Some(taken) if Some(taken.id) != request.id() => Err(ApiError::not_permitted(format!(
                 "Version {wanted} of subject {subject} has the id {}; delete it permanently first",
@@ -283,6 +294,7 @@ impl<'a> Decider<'a> {
                 contract,
             ));
         };
+
         match self.state.with_id(context, id).first() {
             None => Ok((id, contract)),
             Some(known)
@@ -342,6 +354,7 @@ impl<'a> Decider<'a> {
         let counts_as_given = is_lookup
             || proposal.request.id().is_some()
             || !adds.iter().any(|name| config.contains_key(*name));
+
         if counts_as_given
             && !is_normalized(proposal, &config)
             && let Some(same) = versions
@@ -350,6 +363,7 @@ impl<'a> Decider<'a> {
         {
             return Ok(Some(same));
         }
+
         let Candidate {
             mut contract,
             parsed,
@@ -364,6 +378,7 @@ impl<'a> Decider<'a> {
         if counts_as_given && let Some(found) = search(&contract) {
             return Ok(Some(found));
         }
+
         self.inherit(subject, &mut contract, &config)?;
         Ok(search(&contract))
     }
@@ -377,6 +392,7 @@ impl<'a> Decider<'a> {
         {
             return false;
         }
+
         if contract.references == stored.references {
             let ignores_order = stored.schema_type == AVRO
                 || (stored.schema_type == "JSON" && version.schema.is_from_karapace);
@@ -424,6 +440,7 @@ impl<'a> Decider<'a> {
                 "Empty schema; send its text in the field `schema`",
             ));
         }
+
         if contract.text.len() > self.rules.max_record_bytes.saturating_mul(MAX_SHRINKAGE) {
             return Err(self.too_large(contract.text.len()));
         }
@@ -435,6 +452,7 @@ impl<'a> Decider<'a> {
         {
             reference.version = self.referenced(context, reference, false)?.number;
         }
+
         let (parsed, _) = self.parse(context, &contract)?;
         if is_normalized(proposal, config) {
             contract.text = parsed.normalized_text();

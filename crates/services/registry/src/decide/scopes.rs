@@ -60,6 +60,7 @@ impl Decider<'_> {
                 value => drop(config.insert(name.to_owned(), value)),
             }
         }
+
         self.check_writable(scope)?;
         let records = if config.is_empty() {
             self.state.tombstones(&Key::Config(scope.to_owned()))
@@ -124,6 +125,7 @@ impl Decider<'_> {
                 response: (),
             });
         };
+
         let mode = MODES
             .into_iter()
             .find(|known| known.eq_ignore_ascii_case(mode))
@@ -136,6 +138,7 @@ impl Decider<'_> {
                     ),
                 )
             })?;
+
         let mut records = Vec::new();
         if mode == "IMPORT" && self.effective_mode(scope) != mode && !is_forced {
             let versions = self.state.versions_in_scope(scope);
@@ -151,6 +154,7 @@ impl Decider<'_> {
             }
             records = self.erase(&versions);
         }
+
         records.push(Record::mode(scope, mode));
         Ok(Decision {
             records,
@@ -164,6 +168,7 @@ impl Decider<'_> {
         if mode.is_none() && !is_recursive {
             return Err(ApiError::subject_not_found(scope));
         }
+
         self.check_mode_is_mutable()?;
         let is_deleted =
             |other: &&str| *other == scope || (is_recursive && subject::is_in_scope(other, scope));

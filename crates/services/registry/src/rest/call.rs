@@ -219,6 +219,7 @@ impl Call {
             );
             return Err(ApiError::new(415, message));
         }
+
         let body = self
             .body
             .strip_prefix("\u{feff}".as_bytes())

@@ -56,6 +56,7 @@ impl Call {
             }
             shared.catch_up(true).await?;
         }
+
         let deadline = Instant::now() + settings.election.group.session_timeout + settings.timeout;
         let mut leaders = shared.leadership.subscribe();
         loop {
@@ -76,6 +77,7 @@ impl Call {
                 },
                 Leadership::Unknown(reason) => ApiError::unknown_leader(reason),
             };
+
             if Instant::now() >= deadline {
                 return Err(error);
             }
@@ -96,6 +98,7 @@ impl Call {
             .path()
             .split('/')
             .any(|part| ["config", "mode"].contains(&part));
+
         if is_setting && let Ok(Value::Object(mut values)) = serde_json::from_slice(&self.body) {
             // A long detail is cut, so unknown fields must not come before these.
             let first =
@@ -126,6 +129,7 @@ impl Call {
             .uri
             .path_and_query()
             .map_or("/", |path| path.as_str());
+
         // No URL can have the segment `.`, which is the default context.
         let path = path
             .strip_prefix("/contexts/.")
@@ -140,6 +144,7 @@ impl Call {
             .header("content-type", MEDIA_TYPE)
             .header(FORWARDED, "true")
             .body(self.body.clone());
+
         if let Some(Ok(credentials)) = self
             .parts
             .headers
@@ -148,6 +153,7 @@ impl Call {
         {
             request = request.header("authorization", credentials);
         }
+
         if let Some(address) = self.caller.address() {
             request = request.header(web::FORWARDED_FOR, &address.to_string());
         }
@@ -177,10 +183,12 @@ impl Call {
                 "{leader} no longer leads"
             ))));
         }
+
         if response.status.is_success() {
             // The client's next read here must see its change. The change is made, even if this fails.
             let _ = self.shared.catch_up(false).await;
         }
+
         let mut forwarded = Response::new(response.body.into());
         *forwarded.status_mut() = response.status;
         Ok(Ok(forwarded))

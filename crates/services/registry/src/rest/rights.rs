@@ -186,6 +186,7 @@ impl Call {
                     own,
                 ]
             };
+
             let rights: Vec<_> = batch.iter().flat_map(either).collect();
             allowed.extend(
                 self.caller
@@ -221,6 +222,7 @@ impl Call {
                     return Ok(true);
                 }
             }
+
             let referrers = level
                 .iter()
                 .flat_map(|version| self.state.referrers(version));

@@ -23,6 +23,7 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
     let is_latest_only = call.flag("latestOnly")?;
     let mut subjects = call.state.subjects_with_prefix(&prefix);
     let mut aliases = BTreeMap::<String, Vec<&str>>::new();
+
     if call.flag("aliases")? {
         for (alias, target) in call
             .state
@@ -40,6 +41,7 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
                 .filter(|versions| !versions.is_empty()),
         );
     }
+
     let subjects = call
         .visible(subjects, |versions| &versions[0].subject)
         .await?;
@@ -59,6 +61,7 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
             .iter()
             .filter(move |version| is_shown(version))
     });
+
     let views = call
         .page(
             versions.filter(has_rule),
@@ -102,12 +105,14 @@ pub(super) async fn by_id(call: &Call) -> Result<Response> {
         .unwrap_or(&versions[0]);
     let mut view = call.view(version).await?;
     view.id = None;
+
     // Clients take the context of references from the subject.
     let is_in_context =
         version.context() != subject::DEFAULT_CONTEXT && call.caller.is_unrestricted();
     if named.is_none() && !is_in_context {
         (view.subject, view.version) = (None, None);
     }
+
     view.max_id = call
         .flag("fetchMaxId")?
         .then(|| call.state.max_id(version.context()));
@@ -163,6 +168,7 @@ async fn with_guid(call: &Call) -> Result<Vec<&[Arc<Version>]>> {
             readable.push(versions);
         }
     }
+
     if readable.is_empty() {
         call.require_reading(first).await?;
         readable.push(first);

@@ -89,6 +89,7 @@ pub(super) async fn set_mode(call: &Call) -> Result<Response> {
             ));
         }
     };
+
     if mode.as_deref() == Some("IMPORT")
         && !is_forced
         && !call.state.versions_in_scope(&scope).is_empty()
@@ -101,6 +102,7 @@ pub(super) async fn set_mode(call: &Call) -> Result<Response> {
         };
         call.require(operation, &scope).await?;
     }
+
     call.respond_to_change(move |decider| {
         Ok(decider
             .set_mode(&scope, mode.as_deref(), is_forced)?
@@ -151,6 +153,7 @@ pub(super) async fn associations(call: &Call) -> Result<Response> {
             vec![("resourceNamespace", namespace), ("resourceName", name)]
         }
     };
+
     let is_wanted = |association: &&Fields| {
         let has = |(name, value): &(&str, String)| {
             field(association, name) == value || (name.starts_with("resourceName") && value == "-")
@@ -166,6 +169,7 @@ pub(super) async fn associations(call: &Call) -> Result<Response> {
                 .into_iter()
                 .all(passes)
     };
+
     let found: Vec<&Fields> = call.state.associations().filter(is_wanted).collect();
     let found = call
         .visible(found, |association| field(association, "subject"))

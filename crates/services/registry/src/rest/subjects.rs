@@ -31,6 +31,7 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
         true => with_deleted || is_deleted_only,
         false => !is_deleted_only,
     };
+
     let found = call
         .state
         .subjects_with_prefix(&prefix)
@@ -49,6 +50,7 @@ pub(super) async fn versions(call: &Call) -> Result<Response> {
     if !call.state.has_subject(&subject, with_deleted) {
         return Err(ApiError::subject_not_found(&subject));
     }
+
     let numbers =
         call.state
             .versions(&subject)
@@ -83,6 +85,7 @@ async fn named_version(call: &Call, with_deleted: bool) -> Result<&Arc<Version>>
     {
         return Ok(version);
     }
+
     call.require(Operation::Describe, &subject).await?;
     let missing = ApiError::version_not_found(number?.unwrap_or_default());
     found.ok_or_else(|| call.state.not_found(&subject, with_deleted, missing))
@@ -128,6 +131,7 @@ pub(super) async fn with_metadata(call: &Call) -> Result<Response> {
             "Each parameter `key` needs a parameter `value`",
         ));
     }
+
     let found = call.state.versions(&subject).iter().rfind(|version| {
         let contract = &version.schema.contract;
         let mut wanted = call.parameters("key").zip(call.parameters("value"));
@@ -135,6 +139,7 @@ pub(super) async fn with_metadata(call: &Call) -> Result<Response> {
             && contract.metadata.is_some()
             && wanted.all(|(key, value)| contract.property(key) == Some(value))
     });
+
     let version = found.ok_or_else(|| {
         call.state
             .not_found(&subject, with_deleted, ApiError::schema_not_found())
@@ -154,6 +159,7 @@ async fn proposal_for(call: &Call, subject: String) -> Result<Arc<Proposal>> {
     {
         call.refuse(&["format"])?;
     }
+
     let request: SchemaRequest = call.json()?;
     for reference in request
         .references
@@ -166,6 +172,7 @@ async fn proposal_for(call: &Call, subject: String) -> Result<Arc<Proposal>> {
             call.require(Operation::Describe, &target).await?;
         }
     }
+
     Ok(Arc::new(Proposal {
         subject,
         request,
@@ -189,12 +196,14 @@ async fn note_shared_import(call: &Call) -> Result<Option<Response>> {
     if !proposal.request.has_text() {
         return Ok(None);
     }
+
     let known = call.shared.compute(&call.state, move |decider| {
         Ok(decider.registered(&proposal)?.cloned())
     });
     let Ok(Some(version)) = known.await else {
         return Ok(None);
     };
+
     call.remember_import(&version);
     // The leader will check the reference, so it must see this request, too.
     let unchanged: Decide = Arc::new(|_| {
@@ -215,6 +224,7 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
     {
         return Ok(response);
     }
+
     // Each producer sends its imports again, which changes nothing.
     let is_import = subject::is_import(&call.subject());
     let operation = if is_import {
@@ -229,6 +239,7 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
         call.require(Operation::AlterConfigs, &proposal.subject)
             .await?;
     }
+
     let asked = Arc::clone(&proposal);
     let known = call
         .shared
@@ -248,6 +259,7 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
             if let Some(id) = proposal.request.id() {
                 call.require_id(id).await?;
             }
+
             let decide: Decide = Arc::new(move |decider| {
                 Ok(decider.register(&proposal, is_forced)?.map(Value::from))
             });
@@ -265,6 +277,7 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
             })?
         }
     };
+
     let mut view = call.view(&version).await?;
     view.subject = None;
     reply(&view)
@@ -282,6 +295,7 @@ pub(super) async fn test(call: &Call) -> Result<Response> {
         Err(error) if is_verbose && error.is_invalid_schema() => vec![error.message],
         messages => messages?,
     };
+
     let mut response = json!({ "is_compatible": messages.is_empty() });
     if is_verbose {
         response["messages"] = messages.into();

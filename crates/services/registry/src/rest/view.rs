@@ -76,6 +76,7 @@ impl Call {
                 .compute(&state, move |decider| decider.formatted(&version, &format));
             view.schema = formatted.await?.map_or(view.schema, Cow::Owned);
         }
+
         if self.parameter("referenceFormat") == Some("qualified") {
             for reference in view.references.to_mut() {
                 reference.subject = subject::qualify(version.context(), &reference.subject);

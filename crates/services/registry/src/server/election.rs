@@ -120,6 +120,7 @@ fn elect(members: &[(String, Identity)], is_sticky: bool) -> Assignment {
         [former] if is_sticky => Some(former),
         _ => eligible().min_by_key(|(_, identity)| identity.url()),
     };
+
     let urls: BTreeSet<_> = members
         .iter()
         .map(|(_, identity)| identity.url())
@@ -164,6 +165,7 @@ pub(super) async fn run(
                     }
                     tracing::error!("{error}");
                 }
+
                 is_first_round = false;
                 // Karapace names a member that is not eligible if there is no other.
                 let leader = assignment
@@ -174,6 +176,7 @@ pub(super) async fn run(
                 member.protocol_mut().identity.leader =
                     is_leader && shared.settings.election.is_sticky;
                 tracing::info!(group, generation, leader, is_leader, "the election is over");
+
                 match leader {
                     _ if is_leader => Leadership::Leader {
                         generation: *generation,
@@ -203,6 +206,7 @@ pub(super) async fn run(
             // A write in progress ends before another server can lead.
             *shared.writer.lock().await = None;
         }
+
         if matches!(event, Event::Failed(_)) {
             sleep(BACKOFF).await;
         }
@@ -217,6 +221,7 @@ async fn join(shared: &Shared, port: u16) -> Member<Election> {
         .subscribe()
         .wait_for(|state| state.is_loaded)
         .await;
+
     if let Some(instance) = &settings.group.instance_id {
         // The group would wait for the member of the previous run, and keep its port. Usually there is none.
         let former = [MemberRef::Instance(instance.clone())];
@@ -224,6 +229,7 @@ async fn join(shared: &Shared, port: u16) -> Member<Election> {
             .remove_members(&settings.group.group_id, &former, "it was restarted")
             .await;
     }
+
     let identity = Identity {
         host: settings.host.clone(),
         port: settings.port.unwrap_or(port),
@@ -277,6 +283,7 @@ mod tests {
             version: 1,
             leader: false,
         };
+
         let metadata = Election {
             identity,
             is_sticky: false,

@@ -35,6 +35,7 @@ impl Shared {
             if !(leads && has_written) || ids.is_empty() || ids == saved {
                 continue;
             }
+
             let producer = producer.get_or_insert_with(|| {
                 Producer::new(&self.cluster, self.settings.producer.clone())
             });
@@ -70,6 +71,7 @@ impl Shared {
             )
             .await?;
         }
+
         let text = Value::from(ids.clone()).to_string();
         let key = Some(self.settings.topic.name.as_bytes());
         let value = Some(text.as_bytes());
@@ -97,6 +99,7 @@ impl Shared {
             ),
             Ok(()) => {}
         }
+
         Ok((raised.max_ids() != state.max_ids()).then(|| {
             tracing::error!(
                 topic = self.settings.topic.name,
@@ -117,6 +120,7 @@ impl Shared {
                 );
             }
         };
+
         // On shared connections, its fetches would wait behind those for the schemas.
         let cluster = Box::pin(client::Cluster::connect(self.settings.client.clone())).await?;
         let mut replay = Replay::open(

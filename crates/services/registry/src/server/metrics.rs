@@ -57,6 +57,7 @@ impl Shared {
             Leadership::Follower(_) => (false, true),
             Leadership::Unknown(_) => (false, false),
         };
+
         for (name, help, value) in [
             (
                 "mainstem_registry_leader",
@@ -76,17 +77,20 @@ impl Shared {
         ] {
             encoder.gauge(name, help, u64::from(value));
         }
+
         encoder.gauge(
             "mainstem_registry_next_offset",
             "The offset up to which the topic was read.",
             state.next_offset,
         );
+
         let help = "Records of the topic that could not be used.";
         encoder.counter(
             "mainstem_registry_skipped_records_total",
             help,
             state.skipped_records,
         );
+
         let help = "How often this server has seen its topic deleted or truncated.";
         encoder.counter("mainstem_registry_topic_losses_total", help, state.losses);
         let (subjects, schemas) = state.counts(SCHEMA_TYPES);
@@ -95,6 +99,7 @@ impl Shared {
             "Subjects that are not deleted.",
             subjects as u64,
         );
+
         let mut family = encoder.family(
             "mainstem_registry_schemas",
             Kind::Gauge,
@@ -103,6 +108,7 @@ impl Shared {
         for (schema_type, count) in SCHEMA_TYPES.into_iter().zip(schemas) {
             family.sample(&[("type", schema_type)], count as u64);
         }
+
         let mut family = encoder.family(
             "mainstem_registry_requests_total",
             Kind::Counter,
@@ -111,6 +117,7 @@ impl Shared {
         for (class, count) in STATUS_CLASSES.into_iter().zip(&self.requests.counts) {
             family.sample(&[("status", class)], count.load(Relaxed));
         }
+
         // The names of Confluent's registry, for its dashboard.
         let name = |rest: &str| format!("kafka_schema_registry_{rest}");
         encoder.gauge(
@@ -123,6 +130,7 @@ impl Shared {
             "Schemas of all types.",
             schemas.iter().sum::<usize>(),
         );
+
         let (rate, latency) = self.requests.rate_and_latency();
         encoder.gauge(
             &name("jersey_metrics_request_rate"),
@@ -134,6 +142,7 @@ impl Shared {
             "99th percentile in milliseconds.",
             latency,
         );
+
         for (rest, help, counts) in [
             ("schemas", "Schemas by their type.", schemas),
             (
@@ -147,6 +156,7 @@ impl Shared {
                 family.sample(&[("schema_type", &schema_type.to_lowercase())], count);
             }
         }
+
         telemetry::collect_process(&mut encoder);
         encoder.into_text() + &self.settings.security().metrics("registry")
     }

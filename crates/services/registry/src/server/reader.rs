@@ -84,6 +84,7 @@ impl Reader {
         while let Ok(request) = self.requests.try_recv() {
             waiting.push(request);
         }
+
         let creates_topic = waiting.iter().any(|request| request.creates_topic);
         let result = timeout(
             self.shared.settings.timeout,
@@ -94,6 +95,7 @@ impl Reader {
             .unwrap_or_else(|_| Err(self.shared.timeout_error()))
             .map_err(|error| describe(&error));
         let problem = result.clone().err();
+
         match (
             std::mem::replace(&mut *self.shared.problem.lock(), problem.clone()),
             problem,
@@ -107,6 +109,7 @@ impl Reader {
             (Some(_), None) => tracing::info!("the schemas can be read again"),
             _ => {}
         }
+
         for request in waiting {
             let _ = request.done.send(result.clone());
         }
@@ -128,6 +131,7 @@ impl Reader {
             }
             None => return Err(client::Error::UnknownTopic(settings.topic.name.clone()).into()),
         };
+
         if self.open.as_ref().is_some_and(|(id, _)| *id != topic.id) {
             self.forget();
         }
@@ -144,6 +148,7 @@ impl Reader {
                 &mut closed.insert((topic.id, replay)).1
             }
         };
+
         let state = &mut self.state;
         let mut is_truncated = false;
         let next_offset = state.next_offset;
@@ -152,6 +157,7 @@ impl Reader {
             apply(state, &record);
         })
         .await;
+
         if is_truncated || matches!(result, Err(client::Error::LogTruncated { .. })) {
             self.forget();
             return Err(Error::Topic(format!(
@@ -159,6 +165,7 @@ impl Reader {
                 topic.name
             )));
         }
+
         self.state.is_loaded |= result.is_ok();
         self.publish();
         Ok(result?)
@@ -200,6 +207,7 @@ async fn read_to_end(
         .await
         .only()?;
     let end = listed.offset.unwrap_or(0);
+
     // The last offsets can be those of markers.
     if next_offset < end
         && replay
@@ -209,6 +217,7 @@ async fn read_to_end(
     {
         return Ok(());
     }
+
     while next_offset < end {
         let Ok(record) = timeout(BACKOFF, replay.next()).await else {
             break;
@@ -217,6 +226,7 @@ async fn read_to_end(
         next_offset = record.offset + 1;
         apply(record);
     }
+
     if next_offset == end {
         Ok(())
     } else {

@@ -38,6 +38,7 @@ pub(super) async fn create(
         configs: settings.configs.clone(),
         ..NewTopic::default()
     };
+
     loop {
         match Admin::new(cluster)
             .create_topic(&new, CreateOptions::default())
@@ -54,6 +55,7 @@ pub(super) async fn create(
             Err(error) => return Err(error.into()),
         }
     }
+
     loop {
         if let Some(topic) = find(cluster, &settings.name).await? {
             return Ok(topic);
@@ -75,6 +77,7 @@ pub(super) async fn check(
              topic in `kafkastore.topic`"
         )));
     }
+
     let replicas = topic.partitions[0].replicas.len();
     let wanted = settings.replication_factor.unwrap_or(0).unsigned_abs();
     if replicas < usize::from(wanted).min(cluster.metadata().brokers.len()) {
@@ -84,6 +87,7 @@ pub(super) async fn check(
             "the topic has fewer replicas than `kafkastore.topic.replication.factor`"
         );
     }
+
     if settings.skips_validation {
         return Ok(());
     }
@@ -103,6 +107,7 @@ pub(super) async fn check(
             described => break described?,
         }
     };
+
     let is_inherited = entries
         .iter()
         .all(|entry| entry.source != ConfigSource::Topic);
@@ -134,6 +139,7 @@ async fn adopt(cluster: &Cluster, name: &str) -> bool {
             .await
             .only()
             .is_ok();
+
     if is_adopted {
         tracing::info!(
             topic = name,

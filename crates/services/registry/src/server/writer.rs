@@ -62,9 +62,11 @@ impl Shared {
         else {
             return Ok(None);
         };
+
         if !session.is_alive() {
             return Ok(None);
         }
+
         // A topic that was deleted must not be created by the producer, with retention.
         let mut before = self.catch_up(self.settings.is_embedded).await?;
         if slot
@@ -84,6 +86,7 @@ impl Shared {
                 producer,
             });
         }
+
         let Decision { records, response } = self
             .compute(&before, move |decider| decide(decider))
             .await?;
@@ -93,6 +96,7 @@ impl Shared {
                 state: before,
             }));
         }
+
         if records
             .iter()
             .any(|record| record.size() > self.settings.rules.max_record_bytes)
@@ -101,6 +105,7 @@ impl Shared {
                 "its record exceeds `kafkastore.max.request.size`",
             ));
         }
+
         let writer = slot.take().expect("it was opened above");
         let state = self.append(&writer.producer, &session, &records).await?;
         if state.changes != before.changes + records.len() as u64 {
@@ -112,6 +117,7 @@ impl Shared {
                 "another server has written at the same time; repeat the request",
             ));
         }
+
         *slot = Some(writer);
         Ok(Some(Change { response, state }))
     }
@@ -140,11 +146,13 @@ impl Shared {
                 };
                 last = Some(producer.send(record).await.map_err(not_written)?);
             }
+
             producer.flush().await.map_err(not_written)?;
             let offset = last.and_then(|last| last.outcome()?.ok()?.offset);
             let Some(offset) = offset else {
                 return self.catch_up(false).await;
             };
+
             let mut states = self.state.subscribe();
             let state = states
                 .wait_for(|state| state.next_offset > offset)
@@ -152,6 +160,7 @@ impl Shared {
                 .map_err(ApiError::store)?;
             Ok(Arc::clone(&state))
         };
+
         let removed = async {
             let _ = self
                 .leadership
@@ -160,6 +169,7 @@ impl Shared {
                 .await;
             session.lapsed().await;
         };
+
         let reason = select! {
             biased;
             result = Box::pin(appended) => return result,
@@ -185,6 +195,7 @@ impl Shared {
                     response: Value::Null,
                 })
             });
+
             match self.write(decide).await {
                 Ok(Some(_)) => {
                     tracing::info!(

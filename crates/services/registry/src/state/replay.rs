@@ -40,6 +40,7 @@ impl State {
         if key.to_bytes().is_some_and(|usual| usual != key_bytes) {
             note(&mut self.spellings, &key, key_bytes, value.is_some());
         }
+
         note(&mut self.shadowed, &key, key_bytes, result.is_err());
         note(
             &mut self.outraced,
@@ -75,6 +76,7 @@ impl State {
                 }
                 _ => None,
             };
+
             let value = good.and_then(|good| good.value);
             if value.is_some() || self.outraced.contains_key(key) {
                 repairs.extend(spellings.iter().map(|key| Record {
@@ -100,6 +102,7 @@ impl State {
                 .map_or(Ok(None), serde_json::from_slice::<Option<Fields>>)
                 .map_err(invalid)
         };
+
         match key {
             Key::Schema { subject, version } => {
                 match value.map_or(Ok(None), serde_json::from_slice) {
@@ -153,6 +156,7 @@ impl State {
                     .filter(|it| it.number <= last)
                     .cloned()
                     .collect();
+
                 for version in live {
                     self.insert(Version {
                         is_deleted: true,
@@ -223,6 +227,7 @@ impl State {
                 })
             }
         };
+
         let subject = self
             .versions(subject)
             .first()
@@ -256,6 +261,7 @@ impl State {
                 }));
             }
         }
+
         for target in version
             .references()
             .map(|(subject, _)| subject)
@@ -266,6 +272,7 @@ impl State {
                 Arc::clone(&version),
             );
         }
+
         self.add_to_context(Arc::clone(&version));
         let versions = Arc::make_mut(
             self.subjects

@@ -190,6 +190,7 @@ fn schemas_are_registered_found_and_listed() {
 fn each_level_checks_its_directions_and_versions() {
     let fixture = Fixture::new();
     let server = fixture.start("schema.compatibility.level=none");
+
     // Each new schema breaks one thing: reading the newest or the oldest version, or being read by one of them.
     for fields in ["ab", "Bcd"] {
         assert!(
@@ -199,6 +200,7 @@ fn each_level_checks_its_directions_and_versions() {
                 .is_success()
         );
     }
+
     for (level, expected) in [
         ("NONE", [true, true, true, true]),
         ("BACKWARD", [false, true, true, true]),
@@ -221,6 +223,7 @@ fn each_level_checks_its_directions_and_versions() {
             );
         }
     }
+
     server.refuses(
         "POST /subjects/s/versions",
         record("aBCD"),
@@ -238,6 +241,7 @@ fn each_level_checks_its_directions_and_versions() {
         record("a"),
         json!({ "is_compatible": true }),
     );
+
     let other = json!({ "schemaType": "JSON", "schema": "{}" });
     server.refuses(
         "POST /subjects/s/versions",
@@ -521,6 +525,7 @@ fn metadata_and_rules_are_part_of_a_schema() {
         json!({}),
     );
     server.register("s", major("a", "1"), 1);
+
     // A serializer knows only the text.
     server.register("s", record("a"), 1);
     server.refuses(
@@ -531,6 +536,7 @@ fn metadata_and_rules_are_part_of_a_schema() {
     );
     server.register("s", major("b", "2"), 2);
     server.register("s", json!({ "ruleSet": rules("WRITE") }), 3);
+
     let stored = json!({ "schema": record_text("b"), "metadata": { "properties": { "major": "2" } }, "ruleSet": rules("WRITE") });
     server.get("/schemas/ids/3", stored);
     server.get(
@@ -552,6 +558,7 @@ fn metadata_and_rules_are_part_of_a_schema() {
     for _ in 0..2 {
         server.register("s", record("b"), 4);
     }
+
     server.get(
         "/schemas/ids/4",
         json!({ "metadata": { "properties": { "major": "2", "owner": "me" } } }),

@@ -57,6 +57,7 @@ fn a_leader_that_is_removed_in_a_write_gives_it_up_and_joins_again() {
     let proxy = Proxy::start(fixture.broker.address());
     let server = fixture.start(&format!("kafkastore.bootstrap.servers={}", proxy.address()));
     server.register("s", record("a"), 1);
+
     let is_writing = Arc::new(AtomicBool::new(false));
     let seen = Arc::clone(&is_writing);
     proxy.set_rule(move |exchange| {

@@ -33,6 +33,7 @@ fn records_have_the_format_of_confluent() {
     server.check("PUT /config", json!({ "compatibility": "FULL" }), json!({}));
     server.check("PUT /mode/t", json!({ "mode": "READONLY" }), json!({}));
     server.check("DELETE /subjects/s", Null, json!([1]));
+
     let expected = [
         pair(
             &key("s", 1),
@@ -208,6 +209,7 @@ fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
             "syntax = \"proto3\";\n\n// A key.\nmessage K {}\n",
         ),
     ];
+
     let records = (1..).zip(cases).map(|(id, (kind, _, text))| {
         stored(
             &format!("old{id}"),
@@ -216,6 +218,7 @@ fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
             json!({ "schema": text, "schemaType": kind }),
         )
     });
+
     let fixture = Fixture::with_records(&records.collect::<Vec<_>>());
     let server = fixture.start("");
     for (id, (kind, sent, text)) in (1..).zip(cases) {
@@ -226,6 +229,7 @@ fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
             json!({ "id": id, "schema": text }),
         );
     }
+
     server.register(
         "other",
         json!({ "schema": r#"{"type":"record","name":"K","doc":"?","fields":[]}"# }),
@@ -305,6 +309,7 @@ fn no_id_is_given_again_if_the_topic_is_restored_while_no_server_runs() {
     let fixture = Fixture::with_records(&backup);
     let server = fixture.start("");
     server.register("t", record("b"), 2);
+
     let mut wire = fixture.broker.connect();
     eventually("the ids are saved", || {
         testkit::values_in(wire.fetch("__schema_ids", 0, 0).records)
@@ -333,6 +338,7 @@ fn a_server_works_without_rights_on_the_copy_of_its_ids() {
         ("allow.everyone.if.no.acl.found", "true"),
     ]);
     fixture.broker.connect().create("__schema_ids", 1);
+
     let first = fixture.start("");
     first.register("first", record("a"), 1);
     let mut wire = fixture.broker.connect();
@@ -340,6 +346,7 @@ fn a_server_works_without_rights_on_the_copy_of_its_ids() {
         !testkit::values_in(wire.fetch("__schema_ids", 0, 0).records).is_empty()
     });
     first.stop().unwrap();
+
     // The first ACL takes all rights away, and the others give some back.
     for (id, name, principal, operation) in [
         (2, "b", "User:other", AclOperation::All),
@@ -364,6 +371,7 @@ fn a_server_works_without_rights_on_the_copy_of_its_ids() {
                 .only()
                 .unwrap();
         });
+
         let server = fixture.start("");
         server.register(name, record(name), id);
         assert_eq!(server.send("GET /readyz", &Null).status, 200);
@@ -454,6 +462,7 @@ fn a_schema_stays_readable_after_its_reference_is_deleted_softly() {
         json!({ "schema": r#"{"type":"fixed","name":"F","size":1}"# }),
         1,
     );
+
     let references = json!([{ "name": "F", "subject": "used", "version": 1 }]);
     server.register(
         "s",
@@ -463,6 +472,7 @@ fn a_schema_stays_readable_after_its_reference_is_deleted_softly() {
     for subject in ["s", "used"] {
         server.check(&format!("DELETE /subjects/{subject}"), Null, json!([1]));
     }
+
     let client = Client::new(
         Config::read([("schema.registry.url", server.url.to_string().as_str())])
             .unwrap()

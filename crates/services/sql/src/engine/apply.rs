@@ -36,10 +36,12 @@ impl Engine {
     pub fn apply(&mut self, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<Action> {
         self.next_offset = self.next_offset.max(offset.saturating_add(1));
         self.next_number += 1;
+
         // ksqlDB's servers once deleted commands by their key.
         let Some(value) = value else {
             return Vec::new();
         };
+
         let id = CommandId::read(key, offset);
         let (command, done) = match serde_json::from_slice::<Command>(value) {
             Ok(mut command) => {
@@ -61,6 +63,7 @@ impl Engine {
                 )
             }
         };
+
         let (status, actions) = match done {
             Ok(CommandResult {
                 message,
@@ -80,6 +83,7 @@ impl Engine {
                     .plan
                     .and_then(|plan| plan.query_plan)
                     .map(|query| query.query_id);
+
                 // An id that runs belongs to another query.
                 let query = query.filter(|id| !self.queries.contains_key(id));
                 let shown = query.unwrap_or_else(|| format!("COMMAND_{offset}"));
@@ -98,6 +102,7 @@ impl Engine {
                 )
             }
         };
+
         if self.statuses.len() >= MAX_STATUSES {
             self.statuses.pop_front();
         }
@@ -153,6 +158,7 @@ impl Engine {
                 )));
             }
         }
+
         let replacement = plan
             .query_plan
             .as_ref()
@@ -162,6 +168,7 @@ impl Engine {
             if let DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create) = &mut ddl {
                 create.derived = plan.query_plan.is_some();
             }
+
             done.message = self.described(&ddl);
             self.catalogue.apply(&ddl)?;
             match &ddl {
@@ -180,6 +187,7 @@ impl Engine {
                 _ => {}
             }
         }
+
         if let Some(query) = &plan.query_plan {
             let id = query.query_id.clone();
             // A source that a query has made goes with that query, so only INSERT INTO keeps one from being dropped.
@@ -191,6 +199,7 @@ impl Engine {
                     writes,
                 },
             );
+
             let plan = Arc::new(query.clone());
             let running = PersistentQuery {
                 statement: command.statement.clone(),
@@ -200,6 +209,7 @@ impl Engine {
                 error: None,
             };
             self.queries.insert(id.clone(), running);
+
             let overrides = stored_settings::query_overrides(&id, command, self.overrides.get(&id));
             self.overrides.insert(id.clone(), overrides);
             self.broken.remove(&id);
@@ -220,11 +230,13 @@ impl Engine {
         {
             return None;
         }
+
         let stored = self.queries.get(&query.query_id);
         let running = self.replacements.get(&query.query_id);
         if stored.is_some_and(|stored| stored.plan.physical_plan == query.physical_plan) {
             return running.cloned();
         }
+
         let earlier = running.or(stored.map(|stored| &stored.plan));
         let physical_plan = query
             .physical_plan
@@ -282,12 +294,14 @@ impl Engine {
                 ..CommandResult::new("Cluster terminated.")
             });
         }
+
         if let Some(applied) = self.apply_function(command) {
             return applied.map(CommandResult::new);
         }
         let parsed = text::parse(statement)?
             .pop()
             .ok_or_else(|| Error::new("the command has no statement"))?;
+
         if let Some(statement) = parsed.statement.as_view() {
             self.catalogue.apply_view(&statement)?;
             let is_dropped = matches!(statement, text::ViewStatement::Drop { .. });
@@ -297,6 +311,7 @@ impl Engine {
                 "View created"
             }));
         }
+
         if let Some((id, _)) = parsed.statement.as_owner_change() {
             return self.change_owner(id, command);
         }
@@ -353,6 +368,7 @@ impl Engine {
             .entry(id.to_owned())
             .or_default()
             .insert(OWNER.to_owned(), owner);
+
         let mut actions = vec![Action::Start(Arc::clone(
             self.replacement(id).unwrap_or(&query.plan),
         ))];

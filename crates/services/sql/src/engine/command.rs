@@ -46,6 +46,7 @@ impl Command {
                 .join(" ")
                 .contains(words)
         };
+
         match self
             .plan
             .as_ref()

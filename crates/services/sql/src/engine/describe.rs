@@ -148,6 +148,7 @@ impl Engine {
                         Error::new("The provided statement does not run a ksql query").into(),
                     );
                 };
+
                 let topology = topology(&query.physical_plan, functions, inert_host())?;
                 (
                     Schema::default(),

@@ -68,6 +68,7 @@ impl Engine {
         let name = statement.name().to_owned();
         let mut action = "create";
         let mut unchanged = "already exists";
+
         if let FunctionStatement::Create { definition, .. } = &mut statement {
             definition.resolve_types(&|kind| self.catalogue.resolved(kind))?;
             wasm::resolve(definition, self.functions.library.as_deref()).map_err(|error| {
@@ -79,11 +80,13 @@ impl Engine {
                 *kind = self.catalogue.resolved(kind)?;
             }
         }
+
         let Some(changed) = self.functions().changed_by(&statement)? else {
             return Ok(Outcome::Response(Response::Warning(format!(
                 "The function {name} {unchanged}."
             ))));
         };
+
         self.check_views(&changed, session)?;
         if action == "drop"
             && let Some(ids) = self.queries_with(&|it| it.name == name)
@@ -91,6 +94,7 @@ impl Engine {
             let message = format!("Cannot drop the function {name}. These queries use it: {ids}.");
             return Err(Error::new(message).advise("Terminate or replace them first."));
         }
+
         let stored = statement.to_string();
         FunctionStatement::parse_stored(&stored)?;
         let id = CommandId::new("function", &name, action);
@@ -111,6 +115,7 @@ impl Engine {
             functions: changed,
             ..before
         };
+
         for (name, query) in self.catalogue.views() {
             if let Err(error) = after.view(query)
                 && before.view(query).is_ok()
@@ -129,6 +134,7 @@ impl Engine {
         let mut statement = FunctionStatement::parse_stored(&command.statement)
             .ok()?
             .pop()?;
+
         // A new function in the file must not change the ids of its queries, which would lose their state.
         self.next_number -= u64::from(self.is_headless);
         let mut message = format!("Function {} dropped.", statement.name());
@@ -148,6 +154,7 @@ impl Engine {
                 );
             }
         }
+
         Some(
             Arc::make_mut(&mut self.functions.table)
                 .apply(statement)

@@ -81,6 +81,7 @@ pub(super) fn insertions_with(
         }
         _ => return Err(Error::new("the statement writes no rows")),
     };
+
     let action = if is_delete {
         "delete rows from"
     } else {
@@ -112,6 +113,7 @@ pub(super) fn insertions_with(
         }
         Ok(row)
     };
+
     let is_numbered = rows.len() > 1 && !is_delete;
     let failed_at = |index: usize, error| {
         failed(error)
@@ -127,6 +129,7 @@ pub(super) fn insertions_with(
                 .collect()
         })
     };
+
     let new_rows = match new_rows(&names) {
         // Values that cannot begin with the keys may be in the order of CREATE, as the release with data format 2 took them.
         Err(error) if insert.columns.is_empty() && !is_delete => {
@@ -145,6 +148,7 @@ pub(super) fn insertions_with(
         }
         new_rows => new_rows?,
     };
+
     let record = |(index, row)| {
         writer
             .record(row, is_delete)
@@ -166,6 +170,7 @@ fn constant(
         ))
         .advise("Text stands in single quotes."));
     }
+
     let program = compile(expression, &Scope::new(&[], functions))?;
     let value = program
         .run(&[], scratch)
@@ -173,6 +178,7 @@ fn constant(
     if let Some(entry) = scratch.log.pop() {
         return Err(Error::new(entry.message));
     }
+
     let Some(kind) = &program.kind else {
         return Ok(Value::Null);
     };
@@ -209,6 +215,7 @@ pub fn row_from_json(
     let Json::Object(fields) = &json else {
         return Err(Error::new("Invalid JSON: a row must be an object"));
     };
+
     let mut row = NewRow::new(source, now_ms);
     for (name, json) in fields {
         // As in statements, a name is in upper case unless it is quoted.
@@ -219,6 +226,7 @@ pub fn row_from_json(
             Some(exact) => exact.to_owned(),
             None => name.to_uppercase(),
         };
+
         let kind = if name == "ROWTIME" {
             &SqlType::Bigint
         } else {
@@ -339,18 +347,21 @@ impl RecordWriter {
             .zip(&row.key)
             .filter(|(_, part)| is_null || part.is_none());
         let missing: Vec<&str> = missing.map(|(column, _)| column.name.as_str()).collect();
+
         if *kind == SourceKind::Table && !missing.is_empty() {
             let missing = missing.join(", ");
             return Err(Error::new(format!(
                 "Value for primary key column(s) {missing} is required for tables"
             )));
         }
+
         if row.timestamp < 0 {
             return Err(Error::new(format!(
                 "ROWTIME cannot be {}: it is before 1970",
                 row.timestamp
             )));
         }
+
         let failed = |part: &str, error: RowError| {
             Error::new(format!("Could not serialize {part}: {error}"))
         };
@@ -380,6 +391,7 @@ pub(super) fn fitted(
     if value.is_null() || from == to {
         return Ok(Some(value));
     }
+
     Ok(match (value, from, to) {
         (Value::Array(items), T::Array(from), T::Array(to)) => {
             let items = items.iter().map(|item| fitted(item.clone(), from, to));

@@ -112,6 +112,7 @@ mod tests {
             (None, SinkOrigin::Existing)
         );
         command.set_created_sink(true);
+
         let earlier_release = Settings::new();
         for (replaced, expected) in [
             (None, SinkOrigin::Created),

@@ -30,6 +30,7 @@ impl Engine {
                 &inferred
             }
         };
+
         let text = parsed.text.as_str();
         let write = |id: CommandId| {
             let command = self.command(text, session, None);
@@ -40,17 +41,20 @@ impl Engine {
                 deletes: None,
             })))
         };
+
         if parsed.statement.as_function_text().is_some() {
             return Ok(self.prepare_function(text, session)?);
         }
         if let Some(statement) = parsed.statement.as_view() {
             return Ok(self.prepare_view(&statement, text, session)?);
         }
+
         if let Some((id, _)) = parsed.statement.as_owner_change() {
             self.chosen(&QuerySelection::Id(id.to_owned()))
                 .map_err(StatementError::NotFound)?;
             return write(CommandId::new("cluster", id, "alter"));
         }
+
         match &parsed.statement {
             Statement::List(listing) => Ok(self.list(*listing, session, topics)),
             Statement::CreateConnector { .. } | Statement::DropConnector { .. } => Ok(
@@ -221,6 +225,7 @@ impl Engine {
             .iter()
             .filter(|(_, it)| it.plan.sink == query.sink)
             .collect();
+
         match writers[..] {
             [] => {}
             [(id, old)] => {
@@ -253,12 +258,14 @@ impl Engine {
         let Some(mut plan) = self.planner(&settings).plan(parsed, self.next_number)? else {
             return Ok(Outcome::Response(Response::Warning(unchanged(statement))));
         };
+
         self.replace_query(&mut plan)?;
         if let (Some(query), Statement::InsertInto { .. }) = (&plan.query_plan, statement)
             && self.queries.contains_key(&query.query_id)
         {
             return Err(StatementError::QueryIdInUse(query.query_id.clone()));
         }
+
         let limit = self.number(&Session::default(), "ksql.query.persistent.active.limit");
         if let (Some(query), Some(limit)) = (&plan.query_plan, limit)
             && !self.queries.contains_key(&query.query_id)
@@ -266,6 +273,7 @@ impl Engine {
         {
             return Err(StatementError::TooManyQueries(limit));
         }
+
         match &self.registry {
             Some(registry) => {
                 check_schema_ids(&plan, registry)?;
@@ -279,6 +287,7 @@ impl Engine {
             }
             None => check_formats(&plan)?,
         }
+
         if plan
             .query_plan
             .as_ref()
@@ -287,6 +296,7 @@ impl Engine {
             // TERMINATE CLUSTER; would end all queries.
             return Err(Error::new("Query ID 'CLUSTER' cannot be used.").into());
         }
+
         let creates = topics::needed(statement, &plan, &self.catalogue, topics)?;
         let deletes = match statement {
             Statement::DropSource {
@@ -298,12 +308,14 @@ impl Engine {
                 if source.is_some_and(|source| source.read_only) {
                     return Err(StatementError::ReadOnlySource(name.clone()));
                 }
+
                 let topic = source.map(|source| source.topic.clone());
                 let sharing = self
                     .catalogue
                     .sources()
                     .filter(|it| it.name != *name && Some(&it.topic) == topic.as_ref());
                 let others: Vec<&str> = sharing.map(|source| source.name.as_str()).collect();
+
                 if let Some(topic) = topic.as_ref().filter(|_| !others.is_empty()) {
                     let others = others.join(", ");
                     let message = format!(
@@ -315,6 +327,7 @@ impl Engine {
             }
             _ => None,
         };
+
         let id = command_id(&plan);
         let command = self.command(text, session, Some(plan));
         Ok(Outcome::Write(Box::new(Write {

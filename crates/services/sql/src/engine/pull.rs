@@ -22,11 +22,13 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
             "Pull queries are disabled. Set ksql.pull.queries.enable=true in the server's file to enable them. {PULL_QUERY_HINT}"
         )));
     }
+
     if query.partition_by.is_some() {
         return Err(Error::new(format!(
             "Pull queries don't support PARTITION BY clauses. {PULL_QUERY_HINT}"
         )));
     }
+
     let is_enabled = |name: &str| engine.is_enabled(session, name);
     if query.limit.is_some() && !is_enabled("ksql.query.pull.limit.clause.enabled") {
         return Err(Error::new(format!(
@@ -34,6 +36,7 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
              ksql.query.pull.limit.clause.enabled=true. {PULL_QUERY_HINT}"
         )));
     }
+
     // The planner tells that a source is unknown.
     let names = std::iter::once(&query.from).chain(query.joins.iter().map(|join| &join.right));
     let mut sources = names.filter_map(|relation| engine.catalogue().source(&relation.name));
@@ -47,6 +50,7 @@ fn check_source(query: &Query, source: &Source, is_enabled: &dyn Fn(&str) -> boo
              enable pull queries on streams, set the ksql.query.pull.stream.enabled config to 'true'.",
         ));
     }
+
     let selected = query.select.iter().filter_map(|item| match item {
         SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. } => {
             Some(value)
@@ -64,11 +68,13 @@ fn check_source(query: &Query, source: &Source, is_enabled: &dyn Fn(&str) -> boo
     if is_enabled("ksql.query.pull.table.scan.enabled") {
         return Ok(());
     }
+
     if !query.joins.is_empty() {
         return Err(Error::new(format!(
             "A pull query with JOIN needs ksql.query.pull.table.scan.enabled=true. {PULL_QUERY_HINT}"
         )));
     }
+
     check_keys(
         query.filter.as_ref(),
         source,
@@ -104,6 +110,7 @@ pub(crate) fn row_of_no_input(
         }
         _ => None,
     };
+
     let selected = query.select.iter().filter_map(|item| match item {
         SelectItem::Expression { value, .. } => Some(value),
         _ => None,
@@ -116,6 +123,7 @@ pub(crate) fn row_of_no_input(
     {
         return None;
     }
+
     let fatal = std::cell::OnceCell::new();
     let compute = |value: &Expression, kind: &SqlType| {
         let program = compile(
@@ -129,10 +137,12 @@ pub(crate) fn row_of_no_input(
             .ok()?;
         fitted(value, program.kind.as_ref()?, kind).ok()?
     };
+
     let rejects = |having| compute(having, &SqlType::Boolean) != Some(Value::Boolean(true));
     if query.having.as_ref().is_some_and(rejects) {
         return fatal.into_inner().map(Err);
     }
+
     let columns = selected
         .zip(&schema.0)
         .map(|(value, column)| compute(value, &column.kind).unwrap_or(Value::Null));
@@ -174,6 +184,7 @@ fn check_lists(filter: &Expression, source: &Source) -> Result<()> {
         let Some(key) = source.schema.key().find(|key| is_column(value, &key.name)) else {
             return;
         };
+
         for item in list {
             match item {
                 Expression::Null => {
@@ -229,6 +240,7 @@ pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupK
     if key.kind == SqlType::Double {
         return None;
     }
+
     let value = equal_to(filter, &key.name)?;
     let program = compile(value, &Scope::new(&[], Functions::built_in())).ok()?;
     let value = program.run(&[], &mut Scratch::new(0, 0)).ok()?;
@@ -287,12 +299,14 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
     let Some(filter) = filter else {
         return Err(Error::new(format!("Missing WHERE clause. {advice}")));
     };
+
     let disjuncts = disjuncts(filter).ok_or_else(scan)?;
     for disjunct in &disjuncts {
         let mut limits: Vec<(&str, Limit)> = Vec::new();
         for condition in disjunct {
             limits.extend(limit(condition, source)?);
         }
+
         let is_computed = |condition: &&Expression| {
             let is_plain = |side: &Expression| matches!(side, Expression::Column { .. });
             matches!(condition, Expression::Comparison { left, right, .. } if !is_plain(left) && !is_plain(right))
@@ -302,12 +316,14 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
                 "A comparison must directly reference a key column. {advice}"
             )));
         }
+
         if !limits.is_empty() && limits.iter().all(|(_, limit)| *limit == Limit::Unequal) {
             let keys = key_columns(source);
             return Err(Error::new(format!(
                 "Bound on key columns '[{keys}]' must currently be '='. {advice}"
             )));
         }
+
         if limits.is_empty() {
             let shown: Vec<String> = disjunct.iter().map(ToString::to_string).collect();
             let shown = shown.join(" AND ");
@@ -315,12 +331,14 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
                 "WHERE clause missing key column for disjunct: {shown}. {advice}"
             )));
         }
+
         let has = |wanted: Limit| limits.iter().any(|(_, limit)| *limit == wanted);
         if has(Limit::Equal) && has(Limit::OneOf) {
             return Err(Error::new(
                 "A comparison condition on the key column cannot be combined with other comparisons such as an IN predicate",
             ));
         }
+
         let keys: Vec<&str> = source.schema.key().map(|key| key.name.as_str()).collect();
         if keys
             .iter()
@@ -336,6 +354,7 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
                  {advice}"
             )));
         }
+
         let is_text = source.schema.key().all(|key| key.kind == SqlType::String);
         let can_range = has_ranges
             && is_text
@@ -388,6 +407,7 @@ fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a s
                     "A comparison must be between a key column and a resolvable expression.";
                 return Err(Error::new(format!("{message} {PULL_QUERY_HINT}")));
             }
+
             if matches!(operator, Comparison::NotEqual | Comparison::DistinctFrom) {
                 return Ok(Some((name, Limit::Unequal)));
             }
@@ -422,12 +442,14 @@ fn disjuncts(condition: &Expression) -> Option<Vec<Vec<&Expression>>> {
     else {
         return Some(vec![vec![condition]]);
     };
+
     let mut left = disjuncts(left)?;
     let right = disjuncts(right)?;
     if *or {
         left.extend(right);
         return (left.len() <= MAX_DISJUNCTS).then_some(left);
     }
+
     if left.len() * right.len() > MAX_DISJUNCTS {
         return None;
     }

@@ -128,6 +128,7 @@ impl Response {
                 .filter_map(of_summary)
                 .collect()
         }
+
         match self {
             Self::Queries(all) => all.iter_mut().filter_map(of_summary).collect(),
             Self::QueryDescription(query) => Vec::from_iter(of_description(query)),

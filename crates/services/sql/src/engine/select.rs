@@ -76,6 +76,7 @@ impl Engine {
         let settings = self.settings_for(session);
         let planner = self.planner(&settings);
         let limit = limit_of(query).map_err(refused)?;
+
         if !is_pull {
             let plan = planner.transient(query, Reads::Changes).map_err(refused)?;
             self.check_memory(&plan.physical_plan).map_err(refused)?;
@@ -84,6 +85,7 @@ impl Engine {
                 && query.group_by.is_none()
                 && query.partition_by.is_none()
                 && query.emit == Some(Emit::Changes);
+
             // A table is read from its beginning, unless a setting asks for its changes only.
             let starts_now = |source: &Source| {
                 source.kind == SourceKind::Stream || starts_at_latest(&settings.0).is_some()
@@ -102,6 +104,7 @@ impl Engine {
                 is_shared: is_simple && is_derived && !from_beginning,
             });
         }
+
         pull::check(self, query, session).map_err(refused)?;
         // Joins and windows need the history of a table.
         let source = self
@@ -116,12 +119,14 @@ impl Engine {
         };
         let plan = planner.transient(query, reads).map_err(refused)?;
         self.check_memory(&plan.physical_plan).map_err(refused)?;
+
         let mut schema = plan.schema.clone();
         for (column, part) in schema.0.iter_mut().zip(&plan.key_parts) {
             if is_table && part.is_some() {
                 column.role = ColumnRole::Key;
             }
         }
+
         Ok(Selection {
             plan,
             schema,

@@ -316,8 +316,10 @@ pub(crate) fn streams_settings(settings: &Settings) -> Settings {
             "ksql.internal.topic.min.insync.replicas",
         ),
     ];
+
     let obeyed = settings.iter().filter(|(key, value)| is_obeyed(key, value));
     let obeyed = obeyed.map(|(key, _)| (canonical(key), canonical(key)));
+
     // Of two values for a name, the later one wins.
     let names = internal_topics.into_iter().chain(obeyed);
     names
@@ -342,6 +344,7 @@ fn connection(settings: &Settings) -> Result<(client::Config, Vec<Notice>), Refu
             properties.set(name, settings.get(name).unwrap_or(value));
         }
     }
+
     if properties
         .get("bootstrap.servers")
         .or(properties.get("metadata.broker.list"))
@@ -352,6 +355,7 @@ fn connection(settings: &Settings) -> Result<(client::Config, Vec<Notice>), Refu
             default_of("bootstrap.servers").unwrap_or_default(),
         );
     }
+
     let mut config = client::Config::new(Vec::new());
     config.client_id = "sql".to_owned();
     match properties.apply(&mut config) {
@@ -387,12 +391,14 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
     };
     let of_port =
         SecuritySettings::read(Dialect::Ksql, settings).map(|read| read.notices().to_vec());
+
     for reviewed in [of_port, connect_tls(settings).map(|(_, notices)| notices)] {
         match reviewed {
             Ok(more) => notices.extend(more),
             Err(refusal) => refusals.push(refusal),
         }
     }
+
     match connection(settings) {
         Ok((_, more)) => notices.extend(more),
         Err(refusal)
@@ -401,6 +407,7 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
                 .any(|known| canonical(&known.key) == refusal.key) => {}
         Err(refusal) => refusals.push(refusal),
     }
+
     if !refusals.is_empty() {
         return Err(Refusals(refusals));
     }
@@ -440,6 +447,7 @@ fn review(origin: Origin, settings: &Settings) -> Result<Vec<Notice>, Refusals> 
             Verdict::Refused(refusal) => refusals.push(refusal),
         }
     }
+
     // Streams checks the values of its settings, and how they fit together.
     let for_streams = streams_settings(&obeyed);
     if !for_streams.is_empty() {
@@ -450,6 +458,7 @@ fn review(origin: Origin, settings: &Settings) -> Result<Vec<Notice>, Refusals> 
             Err(Refusals(more)) => refusals.extend(more),
         }
     }
+
     if refusals.is_empty() {
         Ok(notices)
     } else {
@@ -475,6 +484,7 @@ fn judge(origin: Origin, key: &str, value: &str, all: &Settings) -> Verdict {
         }
         None => Origin::Session,
     };
+
     if origin < first_origin {
         return refuse("it is a setting of the server; change it in the server's file");
     }
@@ -482,12 +492,14 @@ fn judge(origin: Origin, key: &str, value: &str, all: &Settings) -> Verdict {
     if verdict != Verdict::Obeyed {
         return verdict;
     }
+
     if let Some(Definition(setting, kind, _)) = definition
         && !(setting.default.is_empty() && value.trim().is_empty())
         && let Err(expected) = kind.check(value.trim())
     {
         return refuse(&format!("expected {expected}"));
     }
+
     let base = base_name(key);
     if is_connection_setting(key) && find(all, base).unwrap_or_default() != value.trim() {
         return refuse(&format!(
@@ -592,11 +604,13 @@ pub(crate) fn review_overrides(
             "A session can have at most {MAX_OVERRIDES} settings."
         )));
     }
+
     let has_prefix = |key: &str| key.starts_with("ksql.") || base_name(key) != key;
     overrides
         .keys()
         .filter(|key| !has_prefix(key))
         .try_for_each(|key| check_name(key))?;
+
     let denied: Vec<&str> = overrides
         .keys()
         .map(String::as_str)
@@ -609,6 +623,7 @@ pub(crate) fn review_overrides(
             denied.join(", ")
         )));
     }
+
     if let Some(value) =
         find(overrides, OFFSET_RESET).filter(|value| Type::OffsetReset.check(value).is_err())
     {

@@ -85,6 +85,7 @@ pub(super) fn query_overrides(
             tracing::warn!("query {id}: {}", Notice::new(&key, reason));
         }
     }
+
     if !command.original_properties.contains_key(HAS_COLLECT_LIMITS) && !command.is_from_ksqldb() {
         overrides.extend(COLLECT_LIMITS.map(|name| (name.to_owned(), "1000".to_owned())));
     }
@@ -95,11 +96,13 @@ pub(super) fn query_overrides(
             .entry(REOPENS_SESSIONS.to_owned())
             .or_insert_with(|| reopens.clone());
     }
+
     for name in [AWAITS_ALL_SOURCES, START_OFFSETS] {
         if let Some(Value::String(value)) = command.original_properties.get(name) {
             overrides.insert(name.to_owned(), value.clone());
         }
     }
+
     if let Some(replaced) = replaced {
         if !replaced.contains_key(AWAITS_ALL_SOURCES) {
             overrides.remove(AWAITS_ALL_SOURCES);
@@ -111,6 +114,7 @@ pub(super) fn query_overrides(
             overrides.insert(WATERMARK_MODE.to_owned(), mode.to_owned());
         }
     }
+
     super::ownership::add_to(&mut overrides, command, replaced);
     let reset = if is_latest == Some(true) {
         "latest"

@@ -149,11 +149,13 @@ fn a_bad_command_harms_only_itself() {
         "[1, 2]".to_owned(),
         String::new(),
     ];
+
     for value in unreadable {
         server.receive(b"\"a/b/c\"".to_vec(), value.into_bytes());
     }
     assert_eq!(server.engine.apply(99, None, None), []);
     assert_eq!(server.engine.broken().count(), 6);
+
     let status =
         server.ok("CREATE TABLE t AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;");
     assert_eq!(status["status"], "SUCCESS");
@@ -181,10 +183,12 @@ fn equal_commands_make_equal_servers() {
         "CREATE TYPE place AS STRUCT<city STRING>; CREATE STREAM a AS SELECT * FROM orders; PAUSE CSAS_A_2;",
     );
     first.ok("ALTER SYSTEM 'ksql.query.pull.stream.enabled'='false'; DROP TYPE place;");
+
     let mut second = Server::default();
     for (key, value) in first.log.clone() {
         second.receive(key, value);
     }
+
     assert_eq!(
         first.ok("LIST QUERIES EXTENDED;"),
         second.ok("LIST QUERIES EXTENDED;")
@@ -204,6 +208,7 @@ fn topics_are_made_where_they_are_missing() {
     let wrong =
         "CREATE STREAM a (b INT) WITH (kafka_topic='users', partitions=2, value_format='JSON');";
     server.fails(wrong, "KSQL expects 2 partitions (topic has 4)");
+
     let statement =
         parse("CREATE TABLE n AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;").unwrap();
     let reply = server
@@ -213,6 +218,7 @@ fn topics_are_made_where_they_are_missing() {
     let Reply::Write(write) = reply else {
         panic!("{reply:?}")
     };
+
     let topic = write.creates.unwrap();
     assert_eq!(
         (topic.name.as_str(), topic.partitions, topic.replicas),
@@ -265,6 +271,7 @@ fn nobody_sees_the_servers_passwords() {
         ),
         ("ksql.streams.commit.interval.ms", "100"),
     ];
+
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let mut server = Server {
         engine: Engine::new(settings.into()),
@@ -272,6 +279,7 @@ fn nobody_sees_the_servers_passwords() {
     };
     let shown = server.ok("SHOW PROPERTIES;").to_string();
     server.ok(ORDERS);
+
     let command = String::from_utf8(server.log[0].1.clone()).unwrap();
     for text in [shown, command] {
         assert!(
@@ -368,6 +376,7 @@ fn selects(query: &str, scans: bool, expected: std::result::Result<(&str, Scope)
     server.ok(&format!(
         "SET 'ksql.query.pull.table.scan.enabled'='{scans}';"
     ));
+
     let Statement::Query(parsed) = parse(query).unwrap().remove(0).statement else {
         panic!("{query}")
     };
@@ -407,6 +416,7 @@ fn queries_without_a_sink_need_no_key() {
         "`N` BIGINT",
     );
     pushed("SELECT n FROM n EMIT CHANGES;", "`N` BIGINT");
+
     let windowed = "`CITY` STRING, `WINDOWSTART` BIGINT, `WINDOWEND` BIGINT, `N` BIGINT";
     pushed("SELECT * FROM w EMIT CHANGES;", windowed);
 }
@@ -428,6 +438,7 @@ fn pull_queries_ask_for_what_is_there() {
         true,
         Ok(("`ID` INTEGER", Scope::UntilEnd)),
     );
+
     let windowed =
         "`CITY` STRING KEY, `WINDOWSTART` BIGINT KEY, `WINDOWEND` BIGINT KEY, `N` BIGINT";
     selects(
@@ -572,6 +583,7 @@ fn commands_from_before_settings_were_reviewed_run_as_they_did() {
         "auto.offset.reset": "latest", "cache.max.bytes.buffering": "0", "ksql.streams.commit.interval.ms": "100",
         "producer.interceptor.classes": "a.B", "ksql.anything": "1",
     });
+
     let mut server = server_with("ksql.insert.into.values.enabled", "false");
     server.receive(key, command.to_string().into_bytes());
     for setting in [
@@ -582,6 +594,7 @@ fn commands_from_before_settings_were_reviewed_run_as_they_did() {
         let command = serde_json::json!({ "statement": format!("ALTER SYSTEM {setting};") });
         server.receive(Vec::new(), command.to_string().into_bytes());
     }
+
     let settings = streams_settings(&server.engine.settings_of("CSAS_A_1"));
     let settings: Vec<String> = settings
         .iter()
@@ -673,6 +686,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
             .unwrap()
             .unwrap()
     };
+
     let cases: [(&str, &[u8], &[u8]); 2] = [
         ("AVRO", &[0, 0, 0, 0, 1, 2, 105], &[0, 0, 0, 0, 1, 105]),
         (
@@ -681,6 +695,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
             &[10, 7, 10, 1, 105, 16, 3, 24, 2],
         ),
     ];
+
     for (format, earlier, today) in cases {
         let mut new = Server {
             engine: Engine::default().with_registry(Some(registry.clone())),
@@ -697,6 +712,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
             command["originalProperties"] = serde_json::json!({});
             old.receive(id.clone(), command.to_string().into_bytes());
         }
+
         assert_eq!([key(&new, "A"), key(&new, "B")], [today, today]);
         assert_eq!([key(&old, "A"), key(&old, "B")], [earlier, earlier]);
         let plan =
@@ -728,6 +744,7 @@ fn properties_without_effect_are_warnings() {
             "CREATE TABLE a (k INT PRIMARY KEY, b INT) WITH (kafka_topic='a', partitions=1, {more});"
         )
     };
+
     for (statement, expected) in [
         (table("retention_ms=1000"), &["RETENTION_MS"][..]),
         (
@@ -751,6 +768,7 @@ fn properties_without_effect_are_warnings() {
         let Outcome::Write(write) = outcome else {
             panic!("{outcome:?}")
         };
+
         let notices = with_clause_notices(&parsed.statement, &write);
         assert_eq!(
             notices
@@ -825,6 +843,7 @@ fn only_new_queries_wait_for_all_sources() {
                 .contains_key(AWAITS_ALL_SOURCES),
             waits
         );
+
         let replace = "CREATE OR REPLACE STREAM c AS SELECT * FROM orders;";
         server.ok(replace);
         assert_eq!(

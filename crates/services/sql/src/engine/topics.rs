@@ -33,6 +33,7 @@ pub(super) fn needed(
         }
         _ => return Ok(None),
     };
+
     let partitions = properties.partitions.or(like.map(|topic| topic.partitions));
     if let Some(found) = topics.get(name) {
         // An own choice must fit what is there. What would only have been taken over gives way.
@@ -45,6 +46,7 @@ pub(super) fn needed(
             .unwrap_or(found.partitions),
             replicas: properties.replicas.unwrap_or(found.replicas),
         };
+
         if wanted != *found {
             return Err(Error::new(format!(
                 "A Kafka topic with the name '{name}' already exists, with different partition/replica configuration than \
@@ -54,6 +56,7 @@ pub(super) fn needed(
         }
         return Ok(None);
     }
+
     let missing = || {
         let keyword = kind.to_string();
         let source = &create.source_name;
@@ -63,6 +66,7 @@ pub(super) fn needed(
              For example: CREATE {keyword} {source} (...) WITH (KAFKA_TOPIC='{name}', PARTITIONS=1, ...);"
         ))
     };
+
     if matches!(statement, Statement::CreateSource(it) if it.read_only) {
         return Err(missing());
     }
@@ -72,6 +76,7 @@ pub(super) fn needed(
             "Invalid number of partitions for topic '{name}': {partitions}"
         )));
     }
+
     let mut configs = BTreeMap::new();
     let retention = properties.retention_ms;
     if kind == SourceKind::Table {
@@ -83,11 +88,13 @@ pub(super) fn needed(
         };
         configs.insert("cleanup.policy".to_owned(), policy.to_owned());
     }
+
     configs.extend(cleanup_policy.map(|policy| ("cleanup.policy".to_owned(), policy)));
     let is_windowed = create.window_info.is_some() && create.derived;
     if let Some(retention) = retention.or(is_windowed.then_some(-1)) {
         configs.insert("retention.ms".to_owned(), retention.to_string());
     }
+
     let replicas = properties.replicas.or(like.map(|topic| topic.replicas));
     let replicas = replicas.and_then(|replicas| i16::try_from(replicas).ok());
     Ok(Some(NewTopic {
@@ -116,6 +123,7 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
             .map(|property| Notice::new(&property.name, "INSERT INTO takes only QUERY_ID"))
             .collect();
     }
+
     let Some(create) = write.created() else {
         return Vec::new();
     };

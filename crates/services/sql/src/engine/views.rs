@@ -19,6 +19,7 @@ impl Engine {
                 .map(|(name, query)| (name.to_owned(), query.to_string()));
             return Ok(Outcome::Response(Response::Views(views.collect())));
         };
+
         let mut catalogue = self.catalogue.clone();
         let settings = self.settings_for(session);
         let has_changed = catalogue.apply_view(statement)?;
@@ -27,12 +28,14 @@ impl Engine {
         } else {
             ("drop", "does not exist")
         };
+
         if !has_changed {
             return Ok(Outcome::Response(Response::Warning(format!(
                 "View {} {state}.",
                 quoted(name)
             ))));
         }
+
         let before = self.planner(&settings);
         let mut changed = Vec::from_iter(catalogue.view(name).map(|query| (name, query)));
         let mut checked = 0;
@@ -49,6 +52,7 @@ impl Engine {
                     Error::new(format!("The view {view} would no longer work: {error}"))
                 }
             })?;
+
             for reader in catalogue
                 .views()
                 .filter(|(_, query)| query.sources().iter().any(|source| source == view))
@@ -59,6 +63,7 @@ impl Engine {
             }
             checked += 1;
         }
+
         let id = CommandId::new("view", &quoted(name), action);
         let command = self.command(text, session, None);
         Ok(Outcome::Write(Box::new(Write {

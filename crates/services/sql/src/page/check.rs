@@ -79,6 +79,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
             format!("{piece}{}", if has_comment { "\n;" } else { ";" }),
         )
     });
+
     let pieces = script
         .statements
         .into_iter()
@@ -87,6 +88,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
     let mut checked = Vec::new();
     let mut start = 0;
     let mut adhoc_queries = 0;
+
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
         match judge(&statement, dry_run) {
@@ -111,6 +113,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
                     problem: Some(problem),
                     ..CheckResult::default()
                 });
+
                 if !has_rows {
                     break;
                 }
@@ -133,9 +136,11 @@ fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error
         };
         Error { at, ..error }
     };
+
     let parsed = text::parse(&substituted).map_err(here)?.pop();
     let parsed = parsed.ok_or_else(|| Error::new("there is no statement"))?;
     let tried = dry_run.run(&parsed);
+
     // Some mistakes are about the statement as a whole.
     tried.map_err(|error| here(Error::from(error).at(text::Location(parsed.at))))?;
     Ok(parsed)
@@ -150,6 +155,7 @@ fn described(text: String, statement: &Statement) -> CheckResult {
         Statement::Print(print) => (true, print.limit.is_none()),
         _ => (false, false),
     };
+
     let mut sets = SessionChanges::default();
     match statement {
         Statement::SetProperty { name, value } => {
@@ -162,6 +168,7 @@ fn described(text: String, statement: &Statement) -> CheckResult {
         Statement::Undefine(name) => drop(sets.variables.insert(name.clone(), None)),
         _ => {}
     }
+
     let sets = (!sets.properties.is_empty() || !sets.variables.is_empty()).then_some(sets);
     CheckResult {
         text,

@@ -59,6 +59,7 @@ async fn a_mistake_has_its_place() {
             "{text}: {problem:?}"
         );
     }
+
     let checked = checked("SELECT * FROM ordesr EMIT CHANGES;").await;
     let advice = checked[0].problem.as_ref().unwrap().advice.as_deref();
     assert_eq!(advice, Some("Did you mean ORDERS?"));

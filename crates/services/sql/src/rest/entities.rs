@@ -193,11 +193,13 @@ fn entity(statement: &str, response: &Response) -> Value {
             json!({ "connectorsPlugins": array(all, connector_plugin) }),
         ),
     };
+
     // Clients that parse as they read need the type first.
     let mut entity = json!({ "@type": kind, "statementText": statement });
     if let (Value::Object(entity), Value::Object(content)) = (&mut entity, content) {
         entity.extend(content);
     }
+
     entity["warnings"] = json!([]);
     entity
 }
@@ -300,6 +302,7 @@ fn query(query: &QuerySummary) -> Value {
     for state in query.status.hosts.values() {
         counts[state.name()] = (counts[state.name()].as_u64().unwrap_or(0) + 1).into();
     }
+
     let mut json = json!({
         "queryString": query.statement,
         "sinks": query.sink.as_slice(),
@@ -309,10 +312,12 @@ fn query(query: &QuerySummary) -> Value {
         "queryType": "PERSISTENT",
         "state": state,
     });
+
     if query.status.record_errors.values().any(|count| *count > 0) {
         json["recordErrors"] = json!(query.status.record_errors);
         json["lastRecordErrorMs"] = json!(query.status.last_record_error_ms);
     }
+
     if query.status.is_unavailable {
         json["waitsFor"] = "a broker or a service that does not respond".into();
     }
@@ -324,6 +329,7 @@ fn query(query: &QuerySummary) -> Value {
     {
         json["watermarkHeldBy"] = cause.into();
     }
+
     if let Some(owner) = &query.owner {
         json["owner"] = owner.as_str().into();
     }
@@ -363,6 +369,7 @@ fn query_description(query: &QueryDescription) -> Value {
         "notices": query.notices,
         "state": query.state.map(QueryState::name),
     });
+
     if let Some(owner) = &query.owner {
         json["owner"] = owner.as_str().into();
     }
@@ -450,6 +457,7 @@ fn type_info(kind: &SqlType) -> Value {
         }
         _ => Value::Null,
     };
+
     let member = match kind {
         SqlType::Array(item) | SqlType::Map(_, item) => type_info(item),
         _ => Value::Null,

@@ -70,6 +70,7 @@ impl Writer {
         } else {
             return (self.end(text), true);
         }
+
         while self.form != Form::Frames && text.len() < MAX_CHUNK_BYTES {
             match self.rows.items.try_recv() {
                 Ok(item) => self.add(&mut text, &item),
@@ -77,6 +78,7 @@ impl Writer {
                 Err(TryRecvError::Empty) => break,
             }
         }
+
         // The next row of a push query may be long in coming, and clients read lines.
         if self.form == Form::Objects && !self.rows.are_pulled() && !self.has_last_word {
             text.push_str(SEPARATOR);
@@ -116,6 +118,7 @@ fn begin(text: &mut String, rows: &Rows, form: Form) {
         text.push_str("}}");
         return;
     }
+
     text.push_str(if form == Form::Array { "[" } else { "" });
     text.push_str("{\"queryId\":");
     write_text(text, &rows.id);

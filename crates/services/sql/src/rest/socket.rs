@@ -35,6 +35,7 @@ pub(super) async fn query(
         .map_err(|error| Failure::bad_request(format!("Invalid JSON in the request: {error}")))?;
     let session = request.session();
     server.review_session(&session)?;
+
     let upgrade = upgrade
         .max_message_size(MAX_MESSAGE_BYTES)
         .max_frame_size(MAX_MESSAGE_BYTES);
@@ -50,6 +51,7 @@ pub(super) async fn query(
             Ok(()) => (close_code::NORMAL, "done".to_owned()),
             Err(failure) => (close_code::UNSUPPORTED, failure.message),
         };
+
         let end = reason.floor_char_boundary(MAX_REASON_BYTES);
         // The client may have gone.
         let _ = socket
@@ -78,6 +80,7 @@ async fn send(
     {
         return Ok(());
     }
+
     loop {
         let item = tokio::select! {
             item = rows.items.recv() => item,
@@ -87,6 +90,7 @@ async fn send(
                 Some(Ok(_)) => continue,
             },
         };
+
         let message = match item {
             None => return Ok(()),
             Some(Item::Line(line)) => line,

@@ -85,12 +85,14 @@ async fn statements_have_ksqldbs_answers() {
         "warnings": [],
     }]);
     assert_eq!(response, expected);
+
     let (_, response) = ksql(address, "LIST STREAMS;").await;
     let stream = json!({
         "type": "STREAM", "name": "ORDERS", "topic": "o", "keyFormat": "KAFKA", "valueFormat": "JSON",
         "isWindowed": false,
     });
     assert_eq!(response[0]["streams"], json!([stream]));
+
     let (status, response) = ask(address, "GET /status/stream/%60ORDERS%60/create", "").await;
     assert_eq!(
         (status, response.contains("SUCCESS")),
@@ -120,6 +122,7 @@ async fn failures_have_ksqldbs_codes() {
             "{response}"
         );
     }
+
     assert_eq!(ask(address, "POST /ksql", "{").await.0, 400);
     assert_eq!(ask(address, "GET /nothing", "").await.0, 404);
 }
@@ -138,6 +141,7 @@ async fn rows_come_in_the_form_of_their_endpoint() {
     );
     assert_eq!(response[1], json!({ "row": { "columns": [1, 2.5] } }));
     assert_eq!(response[2], json!({ "finalMessage": "Query Completed" }));
+
     let request = json!({ "sql": "SELECT * FROM orders;", "properties": {} }).to_string();
     let (_, response) = ask(address, "POST /query-stream", &request).await;
     let lines: Vec<Value> = response
@@ -156,6 +160,7 @@ async fn each_row_of_a_push_query_ends_its_line() {
         &format!("{ORDERS} INSERT INTO orders (id, price) VALUES (1, 2.5);"),
     )
     .await;
+
     let query = "SELECT id FROM orders EMIT CHANGES;";
     let request =
         json!({ "ksql": query, "streamsProperties": { "auto.offset.reset": "earliest" } })
@@ -167,6 +172,7 @@ async fn each_row_of_a_push_query_ends_its_line() {
     let header = line().await;
     let row = line().await;
     assert_eq!(row, r#"{"row":{"columns":[1]}},"#);
+
     let id =
         serde_json::from_str::<Value>(header.trim_matches(['[', ','])).unwrap()["header"]["queryId"].take();
     ask(
@@ -194,6 +200,7 @@ async fn each_inserted_row_is_acknowledged() {
         (200, vec![&json!("ok"), &json!("error"), &json!("ok")]),
         "{response}"
     );
+
     let headers = "Host: localhost\r\nAccept: application/json";
     for (rows, expected) in [("{\"id\":4}\n{\"id\":5}", 2), ("", 0)] {
         let (_, response) = ask_with(
@@ -206,6 +213,7 @@ async fn each_inserted_row_is_acknowledged() {
         let acks: Value = serde_json::from_str(&response).unwrap();
         assert_eq!(acks.as_array().unwrap().len(), expected, "{response}");
     }
+
     assert_eq!(
         ask(address, "POST /inserts-stream", "{\"target\":\"none\"}")
             .await
@@ -222,12 +230,14 @@ async fn the_server_tells_who_and_how_it_is() {
     let info: Value = serde_json::from_str(&info).unwrap();
     assert_eq!(info["KsqlServerInfo"]["serverStatus"], "RUNNING");
     assert_eq!(info["KsqlServerInfo"]["ksqlServiceId"], "default_");
+
     let (status, health) = ask(address, "GET /healthcheck", "").await;
     assert_eq!(
         (status, health.contains("\"isHealthy\":true")),
         (200, true),
         "{health}"
     );
+
     for name in ["auto.offset.reset", "processing.guarantee"] {
         assert_eq!(
             ask(address, &format!("GET /is_valid_property/{name}"), "")
@@ -237,6 +247,7 @@ async fn the_server_tells_who_and_how_it_is() {
             "{name}"
         );
     }
+
     assert_eq!(
         ask(address, "GET /is_valid_property/nonsense", "").await.0,
         400
@@ -280,6 +291,7 @@ async fn the_servers_file_can_allow_a_site() {
         .into(),
     )
     .await;
+
     let request = json!({ "ksql": "LIST STREAMS;" }).to_string();
     for (origin, status) in [("http://own.example", 200), ("http://other.example", 403)] {
         let headers = format!("Host: localhost\r\nOrigin: {origin}");
@@ -332,6 +344,7 @@ async fn a_service_can_be_ended() {
         "CREATE STREAM copy AS SELECT * FROM orders; CREATE STREAM kept AS SELECT * FROM orders;",
     )
     .await;
+
     let (status, response) = ask(
         address,
         "POST /ksql/terminate",
@@ -344,6 +357,7 @@ async fn a_service_can_be_ended() {
         (200, &json!("terminate/CLUSTER/execute")),
         "{response}"
     );
+
     for path in ["/ksql", "/query", "/ksql/terminate"] {
         let (status, response) = ask(
             address,
@@ -370,15 +384,18 @@ async fn messages(address: SocketAddr, statement: &str) -> Vec<String> {
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).await.unwrap();
+
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(stream.read_u8().await.unwrap());
     }
+
     assert!(
         head.starts_with(b"HTTP/1.1 101 "),
         "{}",
         String::from_utf8_lossy(&head)
     );
+
     let mut messages = Vec::new();
     loop {
         let kind = stream.read_u8().await.unwrap() & 15;
@@ -416,6 +433,7 @@ async fn rows_come_over_a_web_socket() {
             "done"
         ]
     );
+
     let found = messages(address, "SELECT price FROM order;").await;
     assert!(found[0].contains("ORDER"), "{found:?}");
 }

@@ -184,6 +184,7 @@ impl Server {
         {
             return Ok(self.1.credentials().cloned());
         }
+
         let key = "ksql.connect.basic.auth.credentials.file";
         let failed = |reason: String| {
             Failure::internal(format!("The file in {key} cannot be used: {reason}"))

@@ -203,6 +203,7 @@ impl Queries for Applications {
         let mut running = self.running();
         running.retain(|_, entry| entry.target.is_some() || !entry.task.is_finished());
         shared.query_ids.lock().insert(plan.query_id.clone());
+
         // An earlier query with this id ends first. Its state stays for this one, unless it was stopped.
         let earlier = running.remove(&plan.query_id).map(|entry| entry.task);
         if let Some(topic) = sink_topic(&plan.physical_plan) {
@@ -210,6 +211,7 @@ impl Queries for Applications {
                 .writers
                 .announce(&format!("{}{}", shared.prefix, plan.query_id), topic);
         }
+
         let observer = match shared.services.get() {
             Some(services) => {
                 services.observer(&plan.query_id, &shared.host, plan.physical_plan.topics())
@@ -263,6 +265,7 @@ async fn remove_old_windows(shared: Weak<Shared>) {
         let Some(shared) = shared.upgrade() else {
             return;
         };
+
         let queries: Vec<_> = shared
             .windows()
             .values()
@@ -298,6 +301,7 @@ impl Shared {
         if let Some(services) = self.services.get() {
             services.storage.remove(&namespace(id));
         }
+
         let admin = Admin::new(&self.cluster);
         let topics = match admin.list_topics().await {
             Ok(topics) => topics,
@@ -310,6 +314,7 @@ impl Shared {
             name.strip_prefix(&self.prefix)
                 .is_some_and(|name| belongs_to(name, id, &others))
         };
+
         for topic in topics.iter().filter(|topic| is_own(&topic.name)) {
             // Another server may have been faster.
             if let Err(error) = admin.delete_topic(&topic.name).await {
@@ -362,11 +367,13 @@ fn configured(config: streams::Config, settings: &Settings) -> Result<streams::S
         session_timeout: DEFAULT_SESSION_TIMEOUT,
         ..config
     });
+
     let mut given = streams_settings(settings);
     // Any query can read what an exactly-once query or source writes.
     given
         .entry("isolation.level".to_owned())
         .or_insert_with(|| "read_committed".to_owned());
+
     // Those without effect were reported when they were set.
     configured
         .apply(given)

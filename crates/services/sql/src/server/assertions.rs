@@ -63,6 +63,7 @@ impl Server {
                 None if !exists => return Ok(()),
                 _ => {}
             }
+
             sleep(POLL_INTERVAL).await;
             topics = self.0.parts.cluster.topics().await?;
         }
@@ -80,6 +81,7 @@ impl Server {
             let message = "Schema registry is not configured: set ksql.schema.registry.url";
             return Err(Failure::new(FailureKind::NoSchemaRegistry, message));
         };
+
         let deadline = Instant::now() + limit;
         loop {
             let registry = Arc::clone(registry);
@@ -91,6 +93,7 @@ impl Server {
             if found == exists {
                 break;
             }
+
             if Instant::now() + POLL_INTERVAL > deadline {
                 let subject =
                     subject.map_or_else(String::new, |name| format!(" subject name {name}"));
@@ -103,6 +106,7 @@ impl Server {
             }
             sleep(POLL_INTERVAL).await;
         }
+
         Ok(Response::SchemaAssertion {
             subject: subject.map(str::to_owned),
             id,

@@ -81,6 +81,7 @@ impl Server {
         };
         await_brokers(&*parts.cluster, &new, Instant::now() + BROKERS_TIMEOUT).await;
         parts.cluster.create_topic(&new).await?;
+
         let server = Self::new(parts, Some(topic.clone())).await;
         let reader = server.0.parts.cluster.read_new_topic(topic);
         tokio::spawn(server.clone().supervise_commands(reader));
@@ -97,6 +98,7 @@ impl Server {
         let cluster = &*server.0.parts.cluster;
         let deadline = Instant::now() + BROKERS_TIMEOUT;
         Box::pin(server.set_up_processing_log()).await;
+
         let mut session = Session::default();
         for piece in complete(statements)? {
             let mut parsed = read(&server.engine(), piece, &session)?;
@@ -113,6 +115,7 @@ impl Server {
                     | Statement::Define { .. }
                     | Statement::Undefine(_)
             );
+
             if !allowed
                 && parsed.statement.as_function_text().is_none()
                 && parsed.statement.as_view().is_none()
@@ -121,6 +124,7 @@ impl Server {
                     "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, SET, UNSET and DEFINE.",
                 )));
             }
+
             let topics = cluster.topics().await?;
             let outcome = server
                 .prepare(parsed.clone(), &mut session, topics.clone())
@@ -132,6 +136,7 @@ impl Server {
                     with_clause_notices(&parsed.statement, &write)
                         .iter()
                         .for_each(log);
+
                     let marker = server
                         .keep_headless_windows(&mut write, parsed, &session, &topics)
                         .await?;
@@ -139,6 +144,7 @@ impl Server {
                         await_brokers(cluster, topic, deadline).await;
                         cluster.create_topic(topic).await?;
                     }
+
                     server
                         .choose_headless_guarantee(&mut write, &session, &topics, deadline)
                         .await?;
@@ -151,6 +157,7 @@ impl Server {
                 _ => {}
             }
         }
+
         server.start_all();
         server
             .0
@@ -207,6 +214,7 @@ impl Server {
                             }
                         }
                     }
+
                     if is_ready && self.engine().is_terminated() {
                         return Ok(());
                     }
@@ -238,6 +246,7 @@ impl Server {
                 .map(|(id, _)| applications::namespace(id))
                 .chain(tables),
         );
+
         for (id, query) in engine.queries() {
             self.act(Action::Start(Arc::clone(
                 engine.replacement(id).unwrap_or(&query.plan),
@@ -269,6 +278,7 @@ impl Server {
                 .engine()
                 .queries()
                 .any(|(known, query)| known == id && query.error == error);
+
             if let Some(error) = error.as_ref().filter(|_| !is_known) {
                 let observer = self
                     .0

@@ -74,6 +74,7 @@ impl Worker {
         if let Some(body) = body {
             request = request.json(body.to_string());
         }
+
         let response = request.send().await.map_err(|error| {
             // Errors of TLS name the settings of a Kafka client.
             let reason = error.to_string().replace("`ssl.", "`ksql.connect.ssl.");
@@ -163,6 +164,7 @@ impl Worker {
             .map(|it| (it.name.clone(), value(&it.value).into()))
             .collect();
         let request = json!({ "name": name, "config": config });
+
         match self
             .send(Method::POST, "/connectors", Some(&request))
             .await?
@@ -202,6 +204,7 @@ impl Worker {
                 if wanted.is_some_and(|wanted| wanted != kind) {
                     return None;
                 }
+
                 let tasks = parts["status"]["tasks"]
                     .as_array()
                     .map_or(&[][..], Vec::as_slice);
@@ -299,6 +302,7 @@ mod tests {
                 .unwrap_or_default()
                 .to_owned()
         });
+
         let parsed = crate::text::parse(statement).unwrap().remove(0);
         let result = worker.run(&parsed.statement).await;
         let result = result
@@ -321,6 +325,7 @@ mod tests {
             worker.secure(&settings, of_port, None).unwrap();
             !worker.client.tls.check_host_name
         };
+
         let of_http = "mainstem.http.ssl.truststore.location";
         assert!(uses_port(&[of_http]));
         assert!(!uses_port(&[
@@ -353,10 +358,12 @@ mod tests {
             (received.as_str(), &response.unwrap()["info"]["name"]),
             ("POST /connectors HTTP/1.1", &json!("FILES"))
         );
+
         let (received, response) =
             run("DROP CONNECTOR `a b`;", "204 No Content", Value::Null).await;
         assert_eq!(received, "DELETE /connectors/a%20b HTTP/1.1");
         assert_eq!(response.unwrap()["connectorName"], "a b");
+
         let status = json!({ "type": "sink", "connector": { "state": "RUNNING" }, "tasks": [{ "state": "RUNNING" }] });
         let all = json!({ "out": { "status": status, "info": { "config": { "connector.class": "FileStreamSink" } } } });
         let (_, response) = run("SHOW SINK CONNECTORS;", "200 OK", all.clone()).await;
@@ -364,6 +371,7 @@ mod tests {
             response.unwrap()["connectors"][0]["state"],
             "RUNNING (1/1 tasks RUNNING)"
         );
+
         let (_, response) = run("SHOW SOURCE CONNECTORS;", "200 OK", all).await;
         assert_eq!(response.unwrap()["connectors"], json!([]));
     }

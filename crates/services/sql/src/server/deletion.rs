@@ -24,6 +24,7 @@ impl Server {
         else {
             return Ok(None);
         };
+
         let records = match outcome {
             Outcome::Insert(record) => std::slice::from_ref(record),
             Outcome::InsertAll(records) => records,
@@ -36,6 +37,7 @@ impl Server {
             .source(&insert.target)
             .filter(|_| is_delete)
             .cloned();
+
         let Some((
             source,
             Insertion {
@@ -45,6 +47,7 @@ impl Server {
         else {
             return Ok(None);
         };
+
         let partitions = partitions_of(client, topic)
             .await
             .map_err(ClusterError::from)?
@@ -53,6 +56,7 @@ impl Server {
         if partitions == 1 && source.formats.key_format.format == Format::Kafka {
             return Ok(None);
         }
+
         let keys: Vec<Bytes> = records
             .iter()
             .filter_map(|record| record.key.clone().map(Bytes::from))
@@ -69,10 +73,12 @@ impl Server {
                 ))));
             }
         };
+
         let keys = BTreeSet::from_iter(keys);
         places.retain(|(at, key)| {
             !keys.contains(key) || usize::try_from(*at) != Ok(partition_for_key(key, partitions))
         });
+
         // Times decide between partitions, and a row that is inserted in the same millisecond must win.
         write_tombstones(client, topic, &places, (timestamp - 1).max(0))
             .await
@@ -106,6 +112,7 @@ async fn write_tombstones(
         };
         deliveries.push(producer.send(record).await?);
     }
+
     for delivery in deliveries {
         delivery.wait().await?;
     }

@@ -102,10 +102,12 @@ impl DryRun {
                 }
             }
         }
+
         self.is_incomplete |= self.unchecked_schema(&parsed.statement).is_some();
         if self.is_incomplete && !matches!(parsed.statement, Statement::Define { .. }) {
             return Ok(false);
         }
+
         match &parsed.statement {
             Statement::Query(query) => {
                 let sorting = Sorting::of(query)?;
@@ -134,6 +136,7 @@ impl DryRun {
             }
             other => self.declarations.check_declared(other, &self.engine)?,
         }
+
         let outcome = self
             .engine
             .prepare(parsed, &mut self.session, &self.topics, self.now)?;
@@ -149,23 +152,28 @@ impl DryRun {
             &outcome,
             self.principal.as_deref(),
         ));
+
         let Outcome::Write(write) = outcome else {
             return Ok(false);
         };
+
         // The file of a headless server is not checked, because its queries may have run before.
         if let Some(query) = write.query() {
             self.engine.check_memory(&query.physical_plan)?;
         }
+
         if let (Some(registry), Some(plan)) = (self.engine.registry(), &write.command.plan) {
             // While the statement is written, others wait. So a registry that is away must show before.
             unregistered(plan, registry)?;
         }
+
         if write.query().is_some()
             && self.exactly_once.is_none()
             && is_exactly_once(&self.engine.settings_for(&self.session).0)
         {
             self.exactly_once = Some(parsed.text.clone());
         }
+
         if let Some(topic) = &write.creates {
             let replicas = topic.replicas.map_or(1, i32::from);
             self.topics.insert(
@@ -176,6 +184,7 @@ impl DryRun {
                 },
             );
         }
+
         self.engine.apply_next(&write);
         Ok(true)
     }

@@ -23,9 +23,11 @@ impl FailurePolicy {
         let is_on = |name| setting(name).map(|value| value.eq_ignore_ascii_case("true"));
         let reading = setting("deserialization.exception.handler")
             .or_else(|| setting("default.deserialization.exception.handler"));
+
         // The only such handler that is accepted continues.
         let writing = setting("production.exception.handler")
             .or_else(|| setting("default.production.exception.handler"));
+
         // Only a persistent query writes topics. One that reads the queue would meet its own dead letters again.
         let may_write = |topic: &&str| {
             matches!(plan, Step::StreamSink(sink) | Step::TableSink(sink) if sink.topic_name != *topic)

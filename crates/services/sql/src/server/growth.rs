@@ -33,6 +33,7 @@ fn growth(expression: &Expression) -> usize {
         let growth = growth(child);
         (sum, largest) = (sum.saturating_add(growth), largest.max(growth));
     });
+
     let repeating = |text: &str| sum.max(1).saturating_mul(text.len().max(1));
     match expression {
         Expression::Column { .. } | Expression::Parameter(_) => 1,

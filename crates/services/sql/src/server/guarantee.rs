@@ -61,13 +61,16 @@ impl Server {
                 replicas,
                 configs: BTreeMap::new(),
             };
+
             // A cluster that lacks brokers also seems to have no transactions.
             await_brokers(&*self.0.parts.cluster, &marker, deadline).await;
             if !self.can_be_exactly_once(&id, settings).await? {
                 return Ok(());
             }
+
             let has_run = topics.keys().any(|topic| topic.starts_with(&prefix))
                 || self.has_offsets(&id).await?;
+
             // Another server may have created the marker and committed since the topics were listed.
             if has_run
                 && !self
@@ -82,6 +85,7 @@ impl Server {
             }
             self.0.parts.cluster.create_topic(&marker).await?;
         }
+
         write
             .command
             .streams_properties

@@ -33,6 +33,7 @@ impl Server {
                 .filter(|window| window.grace.is_none()),
             _ => None,
         };
+
         let has_one_source = query.physical_plan.topics().len() < 2;
         let has_sessions = query
             .physical_plan
@@ -46,6 +47,7 @@ impl Server {
         {
             return Ok(None);
         }
+
         let settings = self.engine().settings_for(session).0;
         if !topics
             .keys()
@@ -60,6 +62,7 @@ impl Server {
                 configs: BTreeMap::new(),
             }));
         }
+
         if let Some(window) = without_grace {
             tracing::warn!(
                 "query {} has state from before, so its final results wait for a day; GRACE PERIOD changes that",
@@ -69,6 +72,7 @@ impl Server {
                 count: 1,
                 unit: TimeUnit::Days,
             });
+
             let Ok(Outcome::Write(planned)) = self
                 .prepare(parsed, &mut session.clone(), topics.clone())
                 .await?
@@ -79,6 +83,7 @@ impl Server {
             };
             *write = planned;
         }
+
         write.command.original_properties.remove(AWAITS_ALL_SOURCES);
         if has_sessions && find_setting(&settings, REOPENS_SESSIONS).is_none() {
             write
@@ -109,6 +114,7 @@ pub(super) fn ignore_window_signs(statement: &mut Statement) {
     let Some(window) = &mut create.query.window else {
         return;
     };
+
     let gap = if let WindowShape::Session { gap } = &mut window.shape {
         Some(gap)
     } else {

@@ -65,6 +65,7 @@ impl Declarations {
                 let Outcome::Write(mut write) = outcome else {
                     continue;
                 };
+
                 let ddl = write
                     .command
                     .plan
@@ -123,10 +124,12 @@ impl Server {
         if declarations.0.is_empty() {
             return Ok(None);
         }
+
         let query = query.clone();
         let engine = self
             .compute(move || declarations.engine_for(&query, &engine, &topics))
             .await?;
+
         // A record that does not fit inferred columns is not a bad one, so it must not be skipped.
         let mut session = session.clone();
         session
@@ -177,6 +180,7 @@ impl Server {
         if !pieces.iter().any(has_select) {
             return Ok(Declarations::default());
         }
+
         let engine = self.engine();
         let mut names = Vec::new();
         let mut created = Vec::new();
@@ -197,6 +201,7 @@ impl Server {
                 _ => {}
             }
         }
+
         if names.is_empty() {
             return Ok(Declarations::default());
         }
@@ -210,15 +215,18 @@ impl Server {
             else {
                 continue;
             };
+
             // Somebody who may not read the topic learns neither its columns nor that it exists.
             if self.1.has(&[web::Operation::Read.on_topic(topic)]).await? != [true] {
                 continue;
             }
+
             if found.len() == MAX_TOPICS {
                 return Err(Failure::bad_request(format!(
                     "A request can read {MAX_TOPICS} topics that have no stream. Declare streams for the others."
                 )));
             }
+
             let sample = timeout(SAMPLE_TIMEOUT, Box::pin(self.sample(topic))).await;
             let sample = sample.map_err(|_| {
                 ClusterError(format!(
@@ -246,12 +254,15 @@ impl Server {
             };
             first.add(next.record);
         }
+
         drop(reader);
         let Some(client) = cluster.client() else {
             return Ok(first.records);
         };
+
         let share = SAMPLE_RECORDS / partitions_of(client, topic).await?.1.len().max(1);
         let mut consumer = buffered_reader(client, SAMPLE_BYTES);
+
         // The last offset may be a marker.
         consumer
             .assign_topic(
@@ -261,6 +272,7 @@ impl Server {
                 End::Latest,
             )
             .await?;
+
         while !last.is_full() && !consumer.is_finished() {
             let Some(batch) = consumer.poll(SAMPLE_TIMEOUT).await? else {
                 continue;
@@ -269,6 +281,7 @@ impl Server {
                 last.add(received(record?).record);
             }
         }
+
         first.records.append(&mut last.records);
         Ok(first.records)
     }

@@ -21,6 +21,7 @@ impl Server {
                 .map(|column| column.name.clone())
                 .collect()
         };
+
         let engine = self.engine();
         let sources = engine.catalogue().sources();
         sources

@@ -86,12 +86,14 @@ async fn warn_about_missing_replicas(admin: &Admin, topic: &NewTopic) {
     let Ok(found) = admin.describe_topic(name).await else {
         return;
     };
+
     let replicas = found
         .partitions
         .iter()
         .map(|partition| partition.replicas.len())
         .min()
         .unwrap_or(0);
+
     if replicas < usize::from(configured.unsigned_abs()) {
         tracing::warn!(
             topic = name,
@@ -275,6 +277,7 @@ impl KafkaCluster {
         } else {
             Start::Latest
         };
+
         for topic in topics {
             while let Err(error) = consumer.assign_topic(topic, &[], start, End::Latest).await {
                 if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
@@ -286,6 +289,7 @@ impl KafkaCluster {
                 sleep(NEW_TOPIC_BACKOFF).await;
             }
         }
+
         while let Some(record) = consumer.next().await? {
             if sender
                 .send(Ok(Read::Record(received(record))))
@@ -295,6 +299,7 @@ impl KafkaCluster {
                 return Ok(());
             }
         }
+
         if sender.send(Ok(Read::End)).await.is_err() {
             return Ok(());
         }
@@ -304,6 +309,7 @@ impl KafkaCluster {
             .collect();
         let mut consumer = Consumer::new(&self.cluster, config());
         consumer.assign(&positions, End::Never).await?;
+
         while let Some(record) = consumer.next().await? {
             if sender
                 .send(Ok(Read::Record(received(record))))
@@ -384,6 +390,7 @@ pub(super) fn received(record: ConsumedRecord) -> TopicRecord {
         headers,
         ..
     } = record;
+
     let header = |header: client::consumer::ConsumedHeader| {
         (
             String::from_utf8_lossy(&header.key).into_owned(),

@@ -93,6 +93,7 @@ impl State {
             let Some(query) = self.queries.get_mut(&id) else {
                 break;
             };
+
             query.next += 1;
             let results = query
                 .runner
@@ -108,6 +109,7 @@ impl State {
                         headers,
                         ..
                     } = result;
+
                     let record = InputRecord {
                         offset: 0,
                         timestamp,
@@ -120,6 +122,7 @@ impl State {
                         .map_err(|problem| problem.0)
                 })
             });
+
             if let Err(error) = written {
                 self.queries.remove(&id);
                 failed.push(QueryChange {
@@ -224,6 +227,7 @@ impl Queries for MemoryCluster {
             .and_then(|(topology, _)| {
                 Runner::new(&topology, &query.query_id, errors).map_err(|error| error.to_string())
             });
+
         match runner {
             Ok(runner) => self.change(|state| {
                 let next = if starts_at_latest(&settings) == Some(true) {
@@ -336,6 +340,7 @@ impl Cluster for MemoryCluster {
                         return;
                     }
                 }
+
                 if index == *lengths.borrow_and_update() {
                     tokio::select! {
                         () = sender.closed() => return,
@@ -343,6 +348,7 @@ impl Cluster for MemoryCluster {
                     }
                     continue;
                 }
+
                 let received = cluster.state().records[index].clone();
                 index += 1;
                 let is_wanted = topics.iter().any(|topic| **topic == *received.topic);

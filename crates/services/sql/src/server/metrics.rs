@@ -80,12 +80,14 @@ impl Server {
             "Tables that pull queries read from a copy of their topic.",
             self.0.views.count(),
         );
+
         let lost = self.0.services.log.lost();
         page.counter(
             "mainstem_sql_processing_log_lost_total",
             "Entries that have not reached the processing log.",
             lost,
         );
+
         if let Some(bytes) = self.0.services.storage.size_bytes() {
             page.gauge(
                 "mainstem_sql_state_bytes",
@@ -93,6 +95,7 @@ impl Server {
                 bytes,
             );
         }
+
         let pulls = self.0.metrics.pulls.lock().clone();
         page.counter(
             "mainstem_sql_pull_query_errors_total",
@@ -100,6 +103,7 @@ impl Server {
             pulls.failed,
         );
         telemetry::collect_process(&mut page);
+
         let applications: Vec<String> = self
             .instances()
             .iter()
@@ -123,6 +127,7 @@ impl Server {
                 .filter(|it| it.handle.status() == status)
                 .count() as f64
         };
+
         for (name, help, value) in [
             ("liveness_indicator", "1 while the server runs.", 1.0),
             (
@@ -178,6 +183,7 @@ impl Server {
             )
             .sample(&[cluster], value);
         }
+
         let mut family = page.family(
             "ksql_ksql_metrics_ksql_queries_query_status",
             Kind::Gauge,
@@ -203,6 +209,7 @@ impl Server {
         let mut recent = self.0.metrics.recent_rows.lock();
         let mut earlier = std::mem::take(&mut *recent);
         let mut rates = Vec::new();
+
         for (id, observer) in engine
             .queries()
             .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
@@ -231,6 +238,7 @@ impl Server {
             Kind::Gauge,
             "Persistent queries, by their state.",
         );
+
         for state in [QueryState::Running, QueryState::Paused, QueryState::Error] {
             let broken = if state == QueryState::Error {
                 engine.broken().count()
@@ -239,6 +247,7 @@ impl Server {
             };
             family.sample(&[("state", state.name())], engine.count_of(state) + broken);
         }
+
         let mut family = page.family(
             "mainstem_sql_query_state",
             Kind::Gauge,
@@ -247,6 +256,7 @@ impl Server {
         for (id, query) in engine.queries() {
             family.sample(&[("query_id", id), ("state", query.state.name())], 1_u64);
         }
+
         let applications = self.0.parts.queries.applications();
         let observers: Vec<(&str, Arc<Observer>)> = engine
             .queries()
@@ -262,6 +272,7 @@ impl Server {
                 family.sample(&[("query_id", id), ("topic", &topic)], count);
             }
         }
+
         let mut family = page.family(
             "mainstem_sql_rows_written_total",
             Kind::Counter,
@@ -270,6 +281,7 @@ impl Server {
         for (id, observer) in &observers {
             family.sample(&[("query_id", id)], observer.rows.written.count());
         }
+
         let help = "Entries of a query in the processing log, by their kind.";
         let mut family = page.family("mainstem_sql_row_errors_total", Kind::Counter, help);
         for (id, observer) in &observers {
@@ -331,6 +343,7 @@ fn merge(pages: &[String]) -> String {
             lines.push(line);
         }
     }
+
     families
         .into_values()
         .flatten()

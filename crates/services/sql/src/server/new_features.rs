@@ -35,6 +35,7 @@ impl Server {
         let (Some(query), Some(client)) = (write.query(), self.0.parts.cluster.client()) else {
             return risks;
         };
+
         for step in query.physical_plan.steps() {
             let Some((join, _)) = step
                 .operator()
@@ -42,6 +43,7 @@ impl Server {
             else {
                 continue;
             };
+
             for topic in step
                 .operands()
                 .last()
@@ -61,6 +63,7 @@ impl Server {
                         .and_then(|it| it.value.as_deref())
                         .unwrap_or_default()
                 };
+
                 let lag = value("min.compaction.lag.ms").parse().unwrap_or(0_i64);
                 if value("cleanup.policy").contains("compact") && lag < history {
                     risks.push(format!("Compaction can remove a replaced version from {topic} after {lag} ms, before the temporal join has read it. Set min.compaction.lag.ms={history} on that topic."));
@@ -145,6 +148,7 @@ mod tests {
             },
         )]
         .into();
+
         let top = "AS SELECT x, ROW_NUMBER() OVER (ORDER BY x) AS n FROM a QUALIFY n < 3";
         let statements = format!(
             "CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON'); CREATE TABLE b {top};
@@ -152,6 +156,7 @@ mod tests {
         );
         let mut session = Session::default();
         let mut warnings = Vec::new();
+
         for parsed in parse(&statements).unwrap() {
             if let Outcome::Write(write) =
                 engine.prepare(&parsed, &mut session, &topics, 0).unwrap()
@@ -174,6 +179,7 @@ mod tests {
             },
         )]
         .into();
+
         for (statement, feature) in [
             (
                 "CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON');",
@@ -207,6 +213,7 @@ mod tests {
             let Ok(Outcome::Write(write)) = outcome else {
                 panic!("{statement}: {outcome:?}")
             };
+
             assert_eq!(new_feature(&write), feature, "{statement}");
             let stored: Value = serde_json::from_slice(&write.value()).unwrap();
             assert_eq!(stored.get("planV2").is_some(), feature == Some("ENVELOPE"));

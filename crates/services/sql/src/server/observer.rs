@@ -96,6 +96,7 @@ impl Observer {
                 record: None,
             });
         };
+
         let registry = self
             .host
             .registry
@@ -141,6 +142,7 @@ impl Observer {
             observer.report_record(problem, failed);
             decision
         };
+
         let observer = Arc::clone(self);
         let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
             let decision = decide(problem, failed);
@@ -149,6 +151,7 @@ impl Observer {
                 .fetch_or(matches!(decision, Decision::Fail), Ordering::Relaxed);
             decision
         };
+
         let decide_late = decide.clone();
         let counted_sources = sources.clone();
         let policy = ErrorPolicy::new(move |failed| decide(problem(failed, &sources), failed))
@@ -158,6 +161,7 @@ impl Observer {
                 Some(Problem::Serialization { .. } | Problem::Production) => "unwritable",
                 _ => "failed",
             });
+
         let policy = if self.hides_values {
             policy.without_logged_causes()
         } else {
@@ -214,6 +218,7 @@ impl Observer {
                 "Failed to process a record".to_owned()
             }
         };
+
         let place = match (failed.partition, failed.record) {
             (Some(at), Some(record)) if failed.kind != ErrorKind::Produce => {
                 format!(
@@ -223,6 +228,7 @@ impl Observer {
             }
             _ => String::new(),
         };
+
         let record = failed.record.and_then(|record| match problem {
             Problem::Deserialization {
                 target: Target::Key,
@@ -230,6 +236,7 @@ impl Observer {
             } => record.key.clone(),
             _ => record.value.clone(),
         });
+
         let cause = if self.hides_values {
             HIDDEN.to_owned()
         } else {
@@ -319,6 +326,7 @@ fn problem(failed: &FailedRecord<'_>, sources: &[String]) -> Option<Problem> {
     {
         return None;
     }
+
     let topic = || {
         failed
             .partition

@@ -92,6 +92,7 @@ pub(super) async fn read(
         return Ok(read_as_written(&**cluster, inputs));
     };
     inputs.cold_sort_by_key(|input| !input.is_table);
+
     let mut all = Vec::new();
     for (index, input) in inputs.iter().enumerate() {
         all.extend(
@@ -102,6 +103,7 @@ pub(super) async fn read(
                 .map(|at| (at, index)),
         );
     }
+
     let ends = offsets(
         client,
         &all.iter().map(|(at, _)| at.clone()).collect::<Vec<_>>(),
@@ -118,6 +120,7 @@ pub(super) async fn read(
             batches: VecDeque::new(),
         })
         .collect();
+
     let start = |partition: &Partition| match inputs[partition.input].from {
         StartAt::Beginning => (partition.at.clone(), Start::Earliest),
         StartAt::End => (partition.at.clone(), Start::Offset(partition.end)),
@@ -130,6 +133,7 @@ pub(super) async fn read(
     let mut consumer = reader_with(client, buffer_bytes, on_gap);
     let starts: Vec<_> = partitions.iter().map(start).collect();
     consumer.assign(&starts, End::Never).await?;
+
     let (sender, reader) = mpsc::channel(READ_AHEAD);
     let mut feed = Feed {
         merge: Merge::new(partitions.len()),
@@ -157,6 +161,7 @@ fn read_as_written(cluster: &dyn Cluster, inputs: Vec<Input>) -> Reader {
     if inputs.iter().all(|input| input.from == first) {
         return cluster.read(topics, first);
     }
+
     let mut all = cluster.read(topics, StartAt::Beginning);
     let (sender, reader) = mpsc::channel(READ_AHEAD);
     tokio::spawn(async move {
@@ -166,6 +171,7 @@ fn read_as_written(cluster: &dyn Cluster, inputs: Vec<Input>) -> Reader {
                 .iter()
                 .any(|it| it.topic == topic && it.from == StartAt::Beginning)
         };
+
         loop {
             let read = tokio::select! {
                 Some(read) = all.recv() => read,
@@ -217,6 +223,7 @@ impl Feed {
             .collect();
         let mut sent_bytes = 0;
         let mut has_ended = false;
+
         loop {
             let mut may_go_on = !self
                 .merge
@@ -238,6 +245,7 @@ impl Feed {
                 self.regulate(number)?;
                 may_go_on = self.merge.waiting(number) > 0 || !self.expects_records(number);
             }
+
             if !has_ended
                 && self.history == 0
                 && self.partitions.iter().all(|it| !self.lacks_history(it))
@@ -247,6 +255,7 @@ impl Feed {
                     return Ok(());
                 }
             }
+
             if has_ended && self.pass_watermark() && sender.send(Ok(Read::End)).await.is_err() {
                 return Ok(());
             }
@@ -266,6 +275,7 @@ impl Feed {
             let Some(&number) = numbers.get(&batch.at) else {
                 continue;
             };
+
             self.partitions[number]
                 .batches
                 .push_back(Box::new(batch.into_records()));
@@ -283,6 +293,7 @@ impl Feed {
         else {
             return false;
         };
+
         *next = next.take().or_else(|| coming.try_recv().ok());
         let is_reached = |watermark: &mut Arc<Watermark>| {
             self.partitions
@@ -337,6 +348,7 @@ impl Feed {
                 self.merge.push(number, time, record);
             }
         }
+
         let is_full = self.merge.waiting(number) >= MAX_WAITING;
         let at = std::slice::from_ref(&partition.at);
         match (

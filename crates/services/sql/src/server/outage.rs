@@ -86,6 +86,7 @@ impl RegistryWait {
         if let Some(failure) = self.failure() {
             return Err(Error::Setting(failure));
         }
+
         let began = Instant::now();
         let mut backoff = FIRST_BACKOFF;
         loop {
@@ -114,6 +115,7 @@ impl RegistryWait {
         {
             return false;
         }
+
         let until = Instant::now() + time;
         blocking(|| {
             while (self.may_wait)(began.elapsed()) {

@@ -34,11 +34,13 @@ impl Server {
                 "Queries have owners only on a Kafka cluster.",
             ));
         };
+
         let owner = applications
             .owners()
             .named(principal)
             .await
             .map_err(Denial::from)?;
+
         // Only a login shows the groups of a token, and that somebody is a super user of Apache Kafka.
         let owner = self
             .1
@@ -48,6 +50,7 @@ impl Server {
             .unwrap_or(owner);
         let needed = rights::of_selected(&self.engine(), &QuerySelection::Id(id.to_owned()));
         let message = |reason: &str| format!("The query {id} keeps its owner: {reason}");
+
         match applications.owners().check(&owner, &needed).await {
             Judgement::Allowed => Ok(owner),
             Judgement::Denied(reason) | Judgement::Unknown(reason) => {

@@ -53,6 +53,7 @@ impl Peers {
         let mut client = web::Client::new();
         (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
         (client.max_response_bytes, client.tls) = (MAX_RESPONSE_BYTES, self.security.client_tls());
+
         let mut request = match body {
             Some(body) => client.request(web::Method::POST, &url, path).json(body),
             None => client.request(web::Method::GET, &url, path),
@@ -60,6 +61,7 @@ impl Peers {
         if let Some(authorization) = &self.caller.authorization {
             request = request.header("Authorization", authorization);
         }
+
         let response = request
             .send()
             .await
@@ -97,6 +99,7 @@ impl Server {
         {
             return (StatusCode::FORBIDDEN, "pull queries are disabled").into_response();
         }
+
         match self
             .instances()
             .into_iter()
@@ -128,6 +131,7 @@ impl Server {
                 .map(|(host, seen)| (host.clone(), *seen))
                 .collect()
         };
+
         let peers = self.peers(caller);
         let statuses = others.iter().map(async |(host, seen_ms)| {
             let response = peers
@@ -145,6 +149,7 @@ impl Server {
                 status.unwrap_or_else(|| host_status(false, *seen_ms, &[])),
             )
         });
+
         let mut all: Map<String, Value> = join_all(statuses).await.into_iter().collect();
         all.insert(self.own_name(), self.own_status());
         json!({ "clusterStatus": all })
@@ -191,6 +196,7 @@ fn host_status(is_alive: bool, now_ms: i64, instances: &[std::sync::Arc<Instance
             "standByStores": stores, "standByPartitions": partitions,
         });
         queries.insert(instance.query_id.clone(), held);
+
         let known = standbys
             .into_iter()
             .filter_map(|(task, lag)| Some((task, lag?)));
@@ -207,6 +213,7 @@ fn host_status(is_alive: bool, now_ms: i64, instances: &[std::sync::Arc<Instance
             }
         }
     }
+
     json!({
         "hostAlive": is_alive, "lastStatusUpdateMs": now_ms, "activeStandbyPerQuery": queries,
         "hostStoreLags": { "stateStoreLags": lags, "updateTimeMs": now_ms },

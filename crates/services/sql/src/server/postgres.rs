@@ -77,6 +77,7 @@ impl Server {
         else {
             return Ok(());
         };
+
         let socket = Arc::clone(transport.socket());
         let control = Control::new(self, Box::new(move || socket.is_closed()));
         let registration = clients.register(transport.socket(), &control)?;

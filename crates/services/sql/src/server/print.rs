@@ -32,6 +32,7 @@ pub(super) async fn run(
         registry,
         ..PrintedFormats::default()
     };
+
     while left != Some(0) {
         let line = match reader.recv().await {
             Some(Ok(Read::Record(received))) => {
@@ -49,6 +50,7 @@ pub(super) async fn run(
             }
             None => return,
         };
+
         if sender.send(Item::Line(line)).await.is_err() {
             return;
         }
@@ -80,6 +82,7 @@ impl PrintedFormats {
         let (key_format, key) = self.read_key(record.key.as_deref());
         let (value_format, value) = self.read(record.value.as_deref(), false);
         let mut text = String::new();
+
         for (what, known, format) in [
             ("Key", &mut self.key, key_format),
             ("Value", &mut self.value, value_format.to_owned()),
@@ -90,6 +93,7 @@ impl PrintedFormats {
                 *known = format;
             }
         }
+
         let time =
             print_timestamp(record.timestamp).unwrap_or_else(|_| record.timestamp.to_string());
         let _ = write!(
@@ -120,6 +124,7 @@ impl PrintedFormats {
                 }
             }
         }
+
         let (format, key) = self.read(bytes, true);
         (format.to_owned(), key)
     }
@@ -164,12 +169,14 @@ impl PrintedFormats {
             self.codecs.push((format, is_key, codec));
             self.codecs.len() - 1
         });
+
         let data = self.codecs[known]
             .2
             .decode(&Bytes::copy_from_slice(bytes))?;
         let Some(schema) = data.schema else {
             return Ok(None);
         };
+
         let mut json = Vec::new();
         to_json(&schema, &data.value, Decimals::Numeric, &mut json)?;
         let name = match format {
@@ -196,6 +203,7 @@ fn guessed(bytes: Option<&[u8]>) -> (&'static str, String) {
     let text = std::str::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains(|c: char| c.is_control() && !c.is_whitespace()));
+
     if let Some(text) = text {
         let is_json = matches!(Json::parse(text), Ok(Json::Object(_) | Json::Array(_)));
         return (
@@ -203,12 +211,14 @@ fn guessed(bytes: Option<&[u8]>) -> (&'static str, String) {
             text.to_owned(),
         );
     }
+
     if let Ok(number) = bytes.try_into() {
         return ("KAFKA_INT", i32::from_be_bytes(number).to_string());
     }
     if let Ok(number) = bytes.try_into() {
         return ("KAFKA_BIGINT", i64::from_be_bytes(number).to_string());
     }
+
     let mut hex = String::with_capacity(2 * bytes.len());
     for byte in bytes {
         let _ = write!(hex, "{byte:02x}");

@@ -110,6 +110,7 @@ impl ProcessingLog {
                 .and_then(|count| count.parse().ok()),
             configs: BTreeMap::new(),
         };
+
         let includes_rows = is_on("ksql.logging.processing.rows.include");
         let has_users = setting("mainstem.http.authentication")
             .is_some_and(|it| !it.eq_ignore_ascii_case("none"));
@@ -127,6 +128,7 @@ impl ProcessingLog {
             room: Arc::new(Semaphore::new(MAX_QUEUED_BYTES)),
             lost: Arc::default(),
         };
+
         let writer = Writer {
             cluster: Arc::clone(cluster),
             topic: log.topic.clone(),
@@ -198,6 +200,7 @@ fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value
             json!({ "errorMessage": message, "threadName": query, "cause": cause }),
         ),
     };
+
     let mut message = json!({
         "type": kind, "deserializationError": null, "recordProcessingError": null, "productionError": null,
         "serializationError": null, "kafkaStreamsThreadError": null,
@@ -239,12 +242,14 @@ impl Writer {
             };
             has_topic = found == Ok(true) && error.is_none();
             self.lost.fetch_add(lost as u64, Ordering::Relaxed);
+
             if let Some(error) = error {
                 tracing::warn!(
                     "{lost} entries have not reached the processing log {}: {error}",
                     self.topic.name
                 );
             }
+
             if !has_topic {
                 tokio::time::sleep(if lost > 0 {
                     RETRY_PAUSE
@@ -279,6 +284,7 @@ impl Server {
                 .await
                 .map_err(Failure::from);
         }
+
         if log.stream_creation == Creation::AtStart && self.0.commands.is_some() && outcome.is_ok()
         {
             outcome = self.ready().await;
@@ -286,6 +292,7 @@ impl Server {
                 outcome = self.create_log_stream().await;
             }
         }
+
         if let Err(failure) = outcome {
             tracing::warn!("the processing log was not set up: {}", failure.message);
         }

@@ -17,6 +17,7 @@ impl Server {
                 }
                 entry["failedExpressions"] = observer.failed_expressions.count().into();
             }
+
             if let Some(Phase::Started(instance)) = applications.and_then(|all| all.phase(id)) {
                 entry["isUnavailable"] =
                     (instance.handle.health() == streams::Health::Unavailable).into();
@@ -29,6 +30,7 @@ impl Server {
                 let tasks = instance.handle.watermarks().into_iter();
                 entry["watermarks"] = tasks.map(|it| json!({ "task": it.task.to_string(), "watermark": it.time, "heldBy": it.held_by })).collect();
             }
+
             // An error can quote a record, and a right to monitor the server does not cover that.
             if self.1.is_unrestricted() {
                 entry["error"] = json!(query.error);
@@ -53,6 +55,7 @@ impl Server {
             }
             _ => return,
         };
+
         let hosts = self.host_statuses().await;
         for query in described {
             if let Some(state) = &mut query.state {
@@ -84,6 +87,7 @@ fn merge(
         else {
             continue;
         };
+
         if found == QueryState::Error {
             *state = found;
             let reason = query["error"]
@@ -91,6 +95,7 @@ fn merge(
                 .unwrap_or("ask that server for the reason");
             error.get_or_insert_with(|| format!("on {host}: {reason}"));
         }
+
         status.hosts.insert(host.clone(), found);
         add_counts(&mut status.record_errors, &query["recordErrors"]);
         status.is_unavailable |= query["isUnavailable"] == true;
@@ -101,6 +106,7 @@ fn merge(
         if let Some(count) = query["failedExpressions"].as_u64() {
             *of_tasks.entry("failed".to_owned()).or_default() += count;
         }
+
         status.watermarks.extend(
             query["watermarks"]
                 .as_array()
@@ -109,6 +115,7 @@ fn merge(
                 .cloned(),
         );
     }
+
     // The counts of tasks outlive a restart. Those of servers also have the records that stop a query.
     for (kind, count) in of_tasks {
         let known = status.record_errors.entry(kind).or_default();

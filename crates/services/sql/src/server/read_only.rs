@@ -42,12 +42,14 @@ pub(super) fn check_topic(topic: &str) -> Result<(), Error> {
         ))
         .advise("It holds the audit trail."));
     }
+
     if topic == wasm::TOPIC {
         return Err(Error::new(format!(
             "Cannot write to or delete read-only topic: {topic}"
         ))
         .advise("Use `mainstem module`."));
     }
+
     if !topic.starts_with(INTERNAL_PREFIX) {
         return Ok(());
     }

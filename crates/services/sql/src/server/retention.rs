@@ -71,6 +71,7 @@ impl WindowTopics {
             if !may_lift {
                 lifted.remove(&sink);
             }
+
             let obstacle = if is_own(admin, &sink, origin).await {
                 self.check_trimming(&sink).await.err()
             } else {
@@ -84,6 +85,7 @@ impl WindowTopics {
                 )
             });
         }
+
         lift_limits(admin, &lifted, &self.application_id).await;
         notice
     }
@@ -158,6 +160,7 @@ async fn lift_limits(admin: &Admin, topics: &BTreeMap<String, Duration>, applica
             ));
         }
     }
+
     for (topic, changed) in admin.alter_configs(&changes, false).await {
         if let Err(error) = changed {
             tracing::warn!("{topic} may lose windows of old events: {error}");
@@ -254,6 +257,7 @@ async fn remove_old(
         let Some(offset) = latest.ok().and_then(|latest| latest.offset) else {
             continue;
         };
+
         let latest = time_of_records(admin, &at, offset)
             .await
             .unwrap_or_else(|error| {
@@ -261,6 +265,7 @@ async fn remove_old(
                 None
             });
         let latest = latest.min(watermarks.get(&at).copied().or(latest));
+
         if let Some(time) = latest
             .map(|latest| latest.saturating_sub(kept))
             .filter(|time| *time > 0)
@@ -298,6 +303,7 @@ async fn time_of_records(
             End::Latest,
         )
         .await?;
+
     let mut latest = None;
     while let Some(record) = consumer
         .next()
@@ -352,6 +358,7 @@ mod tests {
             ("set", vec![windows, ("retention.ms", "1000")], "1000"),
             ("of-others", vec![], "604800000"),
         ];
+
         for (name, configs, _) in &topics {
             create(&cluster, name, configs).await;
         }
@@ -361,6 +368,7 @@ mod tests {
             .map(|(name, ..)| ((*name).to_owned(), Duration::ZERO))
             .collect();
         lift_limits(&admin, &names, "app").await;
+
         let found: BTreeMap<String, Option<String>> = policies(&admin, &names)
             .await
             .into_iter()
@@ -380,6 +388,7 @@ mod tests {
         let cluster = KafkaCluster::new(client.clone());
         let admin = Admin::new(&client);
         let owners = web::Owners::new(client.config().bootstrap.clone(), None, None);
+
         for (name, origin, policy, owner, expected) in [
             (
                 "created",
@@ -435,6 +444,7 @@ mod tests {
                     .await
                     .unwrap();
             }
+
             let topics = BTreeMap::from([(name.to_owned(), Duration::from_secs(1))]);
             let rights = Arc::new(OwnerRights::new(owners.clone(), owner, Vec::new()));
             let mut windows = WindowTopics {
@@ -445,6 +455,7 @@ mod tests {
             };
             let notice = windows.prepare(&admin, origin).await;
             remove_closed(&admin, vec![windows]).await.unwrap();
+
             let first = BTreeMap::from([(TopicPartition::new(name, 0), OffsetSpec::Earliest)]);
             let first = admin
                 .list_offsets(&first, IsolationLevel::ReadUncommitted)
@@ -453,6 +464,7 @@ mod tests {
                 .unwrap()
                 .offset
                 .unwrap();
+
             let is_lifted = has_limit
                 && policies(&admin, &topics).await[0].2.value.as_deref() == Some(UNLIMITED);
             assert_eq!(
@@ -485,6 +497,7 @@ mod tests {
             &[("cleanup.policy", policy), ("retention.ms", retention)],
         )
         .await;
+
         for day in days {
             let key = Some(day.to_be_bytes().into());
             let record = Insertion {
@@ -495,8 +508,10 @@ mod tests {
             };
             cluster.write(record).await.unwrap();
         }
+
         let admin = Admin::new(&client);
         let kept = Duration::from_millis(u64::try_from(3 * DAY).unwrap());
+
         // A topic that is not there harms no other.
         let topics = BTreeMap::from(["none", "t"].map(|name| (name.to_owned(), kept)));
         let watermarks = watermark
@@ -504,6 +519,7 @@ mod tests {
             .into_iter()
             .collect();
         remove_old(&admin, &topics, &watermarks).await.unwrap();
+
         let first = BTreeMap::from([(TopicPartition::new("t", 0), OffsetSpec::Earliest)]);
         admin
             .list_offsets(&first, IsolationLevel::ReadUncommitted)
@@ -525,12 +541,14 @@ mod tests {
             &[("retention.ms", "-1")],
         )
         .await;
+
         let config = client::producer::Config {
             transactional_id: Some("a".to_owned()),
             ..<_>::default()
         };
         let producer = || client::Producer::new(&client, config.clone()).init_transactions();
         let transaction = producer().await.unwrap().begin_owned().await.unwrap();
+
         for day in [10, 12, 14] {
             let record = client::producer::Record {
                 topic: "t",
@@ -539,6 +557,7 @@ mod tests {
             };
             transaction.send(record).await.unwrap();
         }
+
         transaction.commit().await.1.unwrap();
         // The next producer starts when the marker is written.
         producer().await.unwrap();
@@ -547,6 +566,7 @@ mod tests {
         remove_old(&admin, &[("t".to_owned(), kept)].into(), &BTreeMap::new())
             .await
             .unwrap();
+
         let first = BTreeMap::from([(TopicPartition::new("t", 0), OffsetSpec::Earliest)]);
         assert_eq!(
             admin
@@ -580,6 +600,7 @@ mod tests {
             Some(1),
             "open windows stay"
         );
+
         let limit = i64::MAX.to_string();
         assert_eq!(
             left("delete", &limit, &[10, 14]).await,

@@ -130,6 +130,7 @@ pub(super) fn of_protection(
         }
         _ => return Vec::new(),
     };
+
     // Any writer can add an INSERT INTO, so only the query that has made a source counts.
     let is_derived = engine
         .catalogue()
@@ -359,6 +360,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
             _ => vec![Alter.on_cluster()],
         };
     };
+
     let mut rights = Vec::new();
     let changed = |name: &str| on_source(engine, Operation::Write, name);
     match &plan.ddl_command {
@@ -381,6 +383,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
         }
         None => {}
     }
+
     if let Some(query) = &plan.query_plan {
         rights.extend(
             query
@@ -390,6 +393,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
                 .map(|topic| Read.on_topic(topic)),
         );
         rights.extend(changed(&query.sink));
+
         // The internal topics of `A` can be taken for those of `A-B`, which deletes them at its end.
         let extends = |id: &str| {
             query
@@ -397,6 +401,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
                 .strip_prefix(id)
                 .is_some_and(|rest| rest.starts_with('-'))
         };
+
         for (id, other) in engine.queries().filter(|(id, _)| extends(id)) {
             rights.extend(
                 of_stores(engine, id)
@@ -404,6 +409,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
                     .chain(changed(&other.plan.sink)),
             );
         }
+
         if let Some(topic) = find_setting(
             &to_text(&write.command.streams_properties),
             DEAD_LETTER_TOPIC,
@@ -411,6 +417,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
             rights.extend([Operation::Write.on_topic(topic), Create.on_topic(topic)]);
         }
     }
+
     rights.extend(
         write
             .creates

@@ -138,6 +138,7 @@ impl Runner {
                 has_worked: false,
             });
         }
+
         for (at, _) in self.tasks[route.first].task.positions() {
             self.routes.entry(at.topic).or_default().push(route);
         }
@@ -172,6 +173,7 @@ impl Runner {
         self.offer(at, &record, now_ms, &mut outputs)?;
         self.settle(outputs, now_ms, &mut results)?;
         self.since_commit = self.since_commit.wrapping_add(1);
+
         let is_full = self.since_commit.is_multiple_of(MEASURE_AFTER)
             && self.budget.set(
                 self.tasks
@@ -179,6 +181,7 @@ impl Runner {
                     .map(|it| it.task.uncommitted_bytes())
                     .sum(),
             );
+
         if is_full || (!self.has_caches && self.since_commit >= COMMIT_AFTER) {
             results.extend(self.commit(now_ms)?);
         }
@@ -229,16 +232,19 @@ impl Runner {
             {
                 Arc::make_mut(&mut watermark).limit(pending);
             }
+
             let RunnerTask { task, has_worked } = &mut self.tasks[index];
             task.note_latest_times(Instant::now());
             task.offer_watermark(&watermark);
             if self.closes_at_end {
                 task.end_input();
             }
+
             if task.pass_watermarks(&|_| Some(i64::MAX)) || self.closes_at_end {
                 *has_worked = true;
                 self.commit(now_ms)?;
             }
+
             pending = pending.min(
                 self.tasks[index]
                     .task
@@ -286,6 +292,7 @@ impl Runner {
                 results.push(output);
                 continue;
             }
+
             let Some(count) = self
                 .routes
                 .get(&output.topic)
@@ -293,6 +300,7 @@ impl Runner {
             else {
                 continue;
             };
+
             let OutputRecord {
                 topic,
                 partition,
@@ -301,6 +309,7 @@ impl Runner {
                 value,
                 headers,
             } = output;
+
             let of_key = |key: &Bytes| partition_for_key(key, count);
             let partition = match partition {
                 Partitioning::ByKey => key.as_ref().map_or(0, of_key),

@@ -32,6 +32,7 @@ impl Server {
                 subjects => Ok(Some(subjects.unwrap_or_default())),
             }),
         };
+
         // The planner reports an id that does not exist.
         let Some(subjects) = self
             .with_registry(subjects)
@@ -40,6 +41,7 @@ impl Server {
         else {
             return Ok(());
         };
+
         // If the registry names no subjects, the right is that of ASSERT SCHEMA ID.
         let mut rights = vec![if subjects.is_empty() { Describe } else { Alter }.on_cluster()];
         for subject in &subjects {
@@ -51,9 +53,11 @@ impl Server {
                     .map(|topic| Describe.on_topic(topic)),
             );
         }
+
         if self.1.has(&rights).await?.contains(&true) {
             return Ok(());
         }
+
         // It names no subject, because the caller may see none.
         Err(Failure::bad_request(format!(
             "The schema with the id {id} needs Describe on a topic that has it, or {}. Register it for a topic of yours.",

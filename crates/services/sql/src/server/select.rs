@@ -103,6 +103,7 @@ impl Selects {
     ) {
         let selects = self.clone();
         let own = id.clone();
+
         // Registered before it runs, so that it cannot end before it is known.
         let mut known = self.0.lock();
         let task = runtime.spawn(async move {
@@ -154,6 +155,7 @@ impl Server {
         let [piece] = complete(statement)?[..] else {
             return Err(Failure::bad_request("Expected exactly one statement"));
         };
+
         self.provide_log_stream(piece).await?;
         match read(&self.engine(), piece, session)?.statement {
             Statement::Query(query) => {
@@ -186,6 +188,7 @@ impl Server {
             );
             return Err(Failure::bad_request(message).in_statement(piece));
         }
+
         let permit = self.admit(Activity::PushQuery).await?;
         let from = if print.from_beginning {
             StartAt::Beginning
@@ -204,6 +207,7 @@ impl Server {
             None,
         )
         .await?;
+
         let id = self.new_id("print", &print.topic);
         let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let printing = print::run(

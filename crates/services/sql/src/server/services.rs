@@ -41,6 +41,7 @@ impl Services {
         {
             crate::eval::set_budget_bytes(bytes);
         }
+
         Self {
             row_memory: Arc::new(RowMemory::new(
                 engine.number(&Session::default(), row_memory::SETTING),

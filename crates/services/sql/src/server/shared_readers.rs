@@ -43,6 +43,7 @@ impl SharedReaders {
         if let Some(shared) = lock().get(topic) {
             return Ok(shared.subscribe());
         }
+
         let mut reader = ordered::read(
             &self.cluster,
             vec![Input::stream(topic, StartAt::End)],
@@ -51,6 +52,7 @@ impl SharedReaders {
             None,
         )
         .await?;
+
         let (sender, receiver) = broadcast::channel(MAX_LAG);
         lock().insert(topic.to_owned(), sender.clone());
         let readers = Arc::clone(&self.readers);

@@ -80,12 +80,14 @@ impl Validation {
                     StatementError::NeedsQueryEndpoint,
                 ));
             }
+
             if let Some(right) = self.dry_run.unchecked_right(&parsed.statement) {
                 return Ok(Some(Need::Right(right)));
             }
             if let Some(id) = self.dry_run.unchecked_schema(&parsed.statement) {
                 return Ok(Some(Need::Schema(id)));
             }
+
             self.writes |= self
                 .dry_run
                 .run(&parsed)
@@ -161,6 +163,7 @@ impl Server {
             None
         };
         let mut responses = Vec::new();
+
         for piece in pieces {
             match self.run_statement(piece, session, &mut topics).await {
                 Ok(response) => {
@@ -192,6 +195,7 @@ impl Server {
             writes: false,
         });
         validation.dry_run.declarations = declarations;
+
         loop {
             let unchecked;
             (unchecked, validation) = self
@@ -213,6 +217,7 @@ impl Server {
                 }
             }
         }
+
         let Validation {
             dry_run:
                 DryRun {
@@ -224,6 +229,7 @@ impl Server {
             writes,
             ..
         } = *validation;
+
         let topics = (!writes).then_some(topics);
         self.require(rights).await?;
         if let Some(statement) = exactly_once
@@ -257,6 +263,7 @@ impl Server {
                 .prepare(parsed.clone(), session, topics.clone())
                 .await?;
             let outcome = outcome.map_err(|error| ExecutionError::rejected(piece, error))?;
+
             // Since the dry run, a name may have come to mean another topic.
             self.require_outcome(&parsed.statement, &outcome).await?;
             let warning = Box::pin(self.delete_stray_rows(&parsed.statement, &outcome)).await?;
@@ -289,6 +296,7 @@ impl Server {
                         creates_sink |= write.creates.is_some();
                         write.command.set_created_sink(creates_sink);
                     }
+
                     if let (Statement::CreateSource(statement), Some(created), Some(registry)) = (
                         &parsed.statement,
                         write.created(),
@@ -303,12 +311,14 @@ impl Server {
                             .await?,
                         );
                     }
+
                     Box::pin(self.set_owner(&parsed.statement, &mut write)).await?;
                     self.choose_guarantee(&mut write, session).await?;
                     self.fix_start_offsets(&mut write, session).await?;
                     let Some(response) = self.write(piece, *write, next_offset).await? else {
                         continue;
                     };
+
                     return Ok(Some(StatementResponse {
                         warnings,
                         risks,
@@ -353,6 +363,7 @@ impl Server {
             let message = "This server runs a file of statements, and takes no others.";
             return Err(Failure::bad_request(message));
         };
+
         self.check_command_reader()?;
         let cluster = &self.0.parts.cluster;
         let may_register = !self
@@ -363,6 +374,7 @@ impl Server {
         if let Some(topic) = &write.creates {
             cluster.create_topic(topic).await?;
         }
+
         if let (Some(registry), Some(plan)) = (
             self.0.parts.host.registry.clone(),
             write.command.plan.clone(),
@@ -373,6 +385,7 @@ impl Server {
                 .await?;
             registered.map_err(|error| Failure::statement(piece, &error))?;
         }
+
         let record = Insertion {
             topic,
             timestamp: self.now(),
@@ -390,10 +403,12 @@ impl Server {
             }
         };
         self.wait_for(offset + 1).await?;
+
         let status = self.engine().status(&write.id).cloned();
         let Some(status) = status else {
             return Err(Failure::internal("the result of the command is forgotten"));
         };
+
         if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
             cluster.delete_topic(&topic).await?;
             if let Some(registry) = self.0.parts.host.registry.clone() {
@@ -409,6 +424,7 @@ impl Server {
                 }
             }
         }
+
         Ok(Some(StatementResponse::new(
             piece,
             Response::Command {
@@ -456,6 +472,7 @@ impl Server {
                     of_port,
                     self.credentials_for_connect()?,
                 )?;
+
                 let mut response = worker
                     .run(&statement)
                     .await
@@ -493,6 +510,7 @@ impl Server {
                 format!("Cannot insert values into read-only or windowed source {target}");
             return Err(Failure::bad_request(message));
         }
+
         check_topic(&source.topic).map_err(Failure::bad_request)?;
         let row = row.to_owned();
         let now = self.now();

@@ -35,6 +35,7 @@ impl Server {
             }
             _ => return,
         };
+
         for description in descriptions
             .iter_mut()
             .filter(|description| description.extended)
@@ -74,6 +75,7 @@ impl Server {
                 .filter_map(|query| applications?.observer(&query.id))
                 .collect()
         };
+
         let readers = observers(&description.readers);
         let writers = observers(&description.writers);
         let topic = description.source.topic.as_str();
@@ -123,6 +125,7 @@ impl Server {
         let (Some((_, query)), Some(client)) = (query, self.0.parts.cluster.client()) else {
             return Ok(None);
         };
+
         let mut topics: Vec<String> = query
             .plan
             .physical_plan
@@ -130,6 +133,7 @@ impl Server {
             .into_iter()
             .map(str::to_owned)
             .collect();
+
         let mut group = format!("{}{id}", prefix(self.service_id()));
         if let Some(instance) = self
             .instances()
@@ -145,12 +149,14 @@ impl Server {
                     .map(|it| it.topic.to_string()),
             );
         }
+
         topics.cold_sort();
         topics.dedup();
         let mut partitions = Vec::new();
         for topic in &topics {
             partitions.extend(partitions_of(client, topic).await?.1);
         }
+
         // The ends come last, so that no lag is negative.
         let requested = [OffsetsOf {
             group: group.clone(),

@@ -131,11 +131,13 @@ impl Storage {
                 Err(error) => tracing::warn!("unused state stays on the disk: {}", explain(&error)),
             }
         }
+
         // What is left when the server stops goes after its next start.
         let (Ok(runtime), false) = (tokio::runtime::Handle::try_current(), discarded.is_empty())
         else {
             return;
         };
+
         let state = state.clone();
         runtime.spawn_blocking(move || {
             if let Err(error) = discarded
@@ -156,6 +158,7 @@ impl Storage {
         if let Some(state) = &opened.state {
             return Ok(state.clone());
         }
+
         let state = match &self.location {
             Location::Memory => State::default(),
             Location::Configured(directory) => self.open_in(directory).map_err(|reason| {
@@ -170,6 +173,7 @@ impl Storage {
                 })
             }
         };
+
         if let Some(wanted) = opened.wanted.take() {
             let mut names = state.namespaces().map_err(|error| explain(&error))?;
             names.retain(|name| !wanted.contains(name));
@@ -192,6 +196,7 @@ impl Storage {
                 }
             }
         }
+
         Err(format!(
             "{MAX_SERVERS} other servers have their state in {}",
             directory.display()
@@ -255,6 +260,7 @@ mod tests {
                 16 << 20,
             )
         };
+
         let has = |storage: &Storage, name| {
             storage
                 .namespace(name)
@@ -264,6 +270,7 @@ mod tests {
                 .unwrap()
                 .is_some()
         };
+
         let first = open();
         for name in ["kept", "dropped"] {
             let batch = WriteBatch {
@@ -277,11 +284,13 @@ mod tests {
                 .write(batch)
                 .unwrap();
         }
+
         assert!(
             !has(&open(), "kept"),
             "a second server has a folder of its own"
         );
         drop(first);
+
         let again = open();
         again.keep_only(["kept".to_owned()].into_iter());
         assert_eq!((has(&again, "kept"), has(&again, "dropped")), (true, false));

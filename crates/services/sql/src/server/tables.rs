@@ -68,12 +68,14 @@ impl Server {
                 .map(TableRead::View)
                 .map_err(Failure::internal)
         };
+
         let began = Instant::now();
         let limit = Duration::from_millis(
             engine
                 .number(session, "ksql.query.pull.forwarding.timeout.ms")
                 .unwrap_or(0),
         );
+
         loop {
             let (reason, is_settled) = match self.phase_of_writer(engine, source) {
                 None => return view(Purpose::OnlyCopy).await,
@@ -88,6 +90,7 @@ impl Server {
                     {
                         return view(Purpose::OnlyCopy).await;
                     }
+
                     let options = (engine.max_standby_lag(session), limit);
                     match StoreRead::open(&instance, table, keys, options, self.peers(caller)).await
                     {
@@ -102,6 +105,7 @@ impl Server {
                     }
                 }
             };
+
             let has_stand_in = self.0.views.has_stand_in(source);
             if has_stand_in || (is_settled && began.elapsed() >= STAND_IN_AFTER) {
                 if !has_stand_in {
@@ -114,6 +118,7 @@ impl Server {
                     return read;
                 }
             }
+
             if began.elapsed() >= limit {
                 let message = format!(
                     "The table {} cannot be read at present: {reason}. Try again later.",
@@ -196,6 +201,7 @@ impl StoreRead {
             }
             sleep(BACKOFF).await;
         }
+
         // Another partition may have the last key, too.
         let last = if self.spans.is_empty() {
             None
@@ -251,6 +257,7 @@ impl StoreRead {
                     found.into_iter().collect()
                 }
             };
+
             for entry in found {
                 // Producers with different partitioners put a key into two partitions. Its latest row counts.
                 match self.entries.last_mut().filter(|last| last.key == entry.key) {

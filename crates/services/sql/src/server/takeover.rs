@@ -129,10 +129,12 @@ impl Takeover {
             layout,
             notices: Vec::new(),
         };
+
         if query.physical_plan.has_state() {
             start.continue_or_rebuild().await?;
             start.layout.group_partitions = start.build()?.1.group_partitions;
         }
+
         (start.layout.counts, start.layout.aggregate_options) =
             (Arc::clone(counts), aggregate_options);
         let (topology, table, repartitioned) = loop {
@@ -149,6 +151,7 @@ impl Takeover {
                 },
             ) = start.build()?;
             self.checks = checks;
+
             let refusal = samples::check_sources(admin, &start.layout, &self.checks).await?;
             match refusal {
                 None if self.has_misplaced_row(&start).await? => _ = self.note_misplaced_keys(),
@@ -157,6 +160,7 @@ impl Takeover {
                 Some(reason) => return Err(ClusterError(reason)),
             }
         };
+
         let Start {
             layout,
             mut notices,
@@ -167,11 +171,13 @@ impl Takeover {
             .iter()
             .map(|check| layout.topic(&check.name, "repartition"))
             .collect();
+
         let count = |topic: &str| layout.partitions.get(topic).copied();
         let sources = query.physical_plan.topics().into_iter();
         self.partitions = sources
             .filter_map(|topic| Some((topic.to_owned(), count(topic)?)))
             .collect_map();
+
         let topology = topology.with_repartition_counts(&layout.application_id, &|topic| {
             count(topic).map(i32::unsigned_abs)
         });
@@ -181,6 +187,7 @@ impl Takeover {
             )
         };
         notices.extend(repartitioned.iter().map(notice));
+
         let is_rebuilt = layout.application_id != application_id;
         Ok(Prepared {
             topology,
@@ -253,6 +260,7 @@ impl Start<'_> {
             self.keep_stream_offsets(&old, &new).await?;
             reason
         };
+
         let effect = match self.query.physical_plan {
             Step::StreamSink(_) => {
                 "Its tables are read again, and its streams go on with empty join windows"
@@ -262,6 +270,7 @@ impl Start<'_> {
         self.notices.push(format!(
             "its state is rebuilt as `{new}`, because {reason}. {effect}"
         ));
+
         let partitions = std::mem::take(&mut self.layout.partitions);
         self.layout = Layout {
             application_id: new,
@@ -282,6 +291,7 @@ impl Start<'_> {
                     .to_owned(),
             ));
         }
+
         let samples =
             samples::of_changelogs(self.admin, &self.layout, &self.build()?.1.changelogs).await?;
         loop {
@@ -305,6 +315,7 @@ impl Start<'_> {
                 Finding::Released | Finding::Foreign(_) => break,
             }
         }
+
         if self.layout.naming == Naming::Released {
             Ok(None)
         } else {
@@ -338,6 +349,7 @@ impl Start<'_> {
                 .cloned()
                 .collect_set()
         };
+
         let current = topics(self.build()?);
         let released = self.build_with(Layout {
             naming: Naming::Released,
@@ -356,12 +368,14 @@ impl Start<'_> {
         if missing.is_empty() {
             return Ok(None);
         }
+
         let group = self.layout.application_id.clone();
         let mut offsets = self.offsets(&group).await?;
         offsets.retain(|_, committed| committed.offset > 0);
         if offsets.is_empty() {
             return Ok(None);
         }
+
         // Another server may have created the topics and committed since they were listed.
         let topics = self.admin.list_topics().await?;
         missing.retain(|store| topics.iter().all(|topic| *topic.name != *store.topic));
@@ -371,17 +385,20 @@ impl Start<'_> {
                 .as_deref()
                 .is_none_or(|table| streams.contains(&table))
         };
+
         if let Some(store) = missing.iter().find(|store| is_stuck(&store.refilled_from)) {
             return Ok(Some(format!(
                 "it has committed offsets, but no topic `{}`",
                 store.topic
             )));
         }
+
         let tables: Vec<&str> = missing
             .iter()
             .filter_map(|store| store.refilled_from.as_deref())
             .collect();
         offsets.retain(|at, _| tables.contains(&&*at.topic));
+
         let earliest = offsets
             .keys()
             .map(|at| (at.clone(), OffsetSpec::Earliest))
@@ -401,6 +418,7 @@ impl Start<'_> {
                 },
             );
         }
+
         self.commit(&group, &offsets).await?;
         let notice = |table| {
             format!("table `{table}` is read again from its beginning, because it had no changelog")

@@ -16,6 +16,7 @@ impl Server {
         let patterns = patterns.iter().map(|pattern| AnchoredPattern::new(pattern));
         let patterns = patterns.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
         self.ready().await?;
+
         let _writing = self.0.writing.lock().await;
         let engine = self.engine();
         let mut topics = Vec::new();
@@ -31,6 +32,7 @@ impl Server {
                 topics.push(source.topic.clone());
             }
         }
+
         self.require(
             topics
                 .iter()
@@ -38,6 +40,7 @@ impl Server {
                 .collect(),
         )
         .await?;
+
         let response = loop {
             let engine = self.engine();
             if let Some(response) = self
@@ -52,6 +55,7 @@ impl Server {
             }
         };
         topics.extend(self.0.commands.clone());
+
         for topic in topics {
             // Two sources may have had it.
             if let Err(problem) = self.0.parts.cluster.delete_topic(&topic).await {

@@ -120,6 +120,7 @@ async fn two_topics_become_a_third_and_a_table_of_totals() {
             INSERT INTO cities VALUES ('Basel', 'CH');",
         )
         .await;
+
     let values = [
         "(1, 'Bern', 20)",
         "(2, 'Bern', 5)",
@@ -131,6 +132,7 @@ async fn two_topics_become_a_third_and_a_table_of_totals() {
             .must(&format!("INSERT INTO orders VALUES {values};"))
             .await;
     }
+
     let expected = vec![row(["CH".into(), Data::Float64(50.0)])];
     eventually("the total", || async {
         let rows = server
@@ -164,6 +166,7 @@ async fn groups_of_windows_are_a_table_without_windows() {
             INSERT INTO orders VALUES (1, 'Bern', 20);",
         )
         .await;
+
     let expected = vec![row(["Bern".into(), Data::Int64(1)])];
     eventually("the row", || async {
         let rows = server.rows("SELECT * FROM most WHERE city = 'Bern';").await;
@@ -201,6 +204,7 @@ async fn a_push_query_sees_rows_as_they_come() {
     server
         .must("INSERT INTO orders VALUES (1, 'Bern', 1);")
         .await;
+
     let mut rows = server
         .ask("SELECT id, city FROM orders EMIT CHANGES LIMIT 2;")
         .await;
@@ -208,6 +212,7 @@ async fn a_push_query_sees_rows_as_they_come() {
         rows.schema.as_ref().unwrap().to_string(),
         "`ID` INTEGER, `CITY` STRING"
     );
+
     let first = ResultRow {
         columns: row([Data::Int32(1), "Bern".into()]),
         is_tombstone: false,
@@ -247,6 +252,7 @@ async fn a_slow_client_holds_up_nobody() {
     server
         .must("CREATE STREAM copy AS SELECT * FROM orders;")
         .await;
+
     let session = Session::default();
     let mut slow = server
         .select("SELECT city FROM copy EMIT CHANGES;", &session)
@@ -255,6 +261,7 @@ async fn a_slow_client_holds_up_nobody() {
     let picky = "SELECT city FROM copy WHERE price = 25000 EMIT CHANGES;";
     let mut fast = server.select(picky, &session).await.unwrap();
     assert!(slow.id.starts_with("SCALABLE_PUSH_QUERY"), "{}", slow.id);
+
     for price in 1..=25_000 {
         let value = format!(r#"{{"CITY":"Bern","PRICE":{price}}}"#).into_bytes();
         let record = InputRecord {
@@ -266,6 +273,7 @@ async fn a_slow_client_holds_up_nobody() {
             tokio::task::yield_now().await;
         }
     }
+
     // It may have been overtaken, too, on a machine with one core; it has an answer in any case.
     assert!(
         timeout(Duration::from_secs(60), fast.items.recv())
@@ -273,6 +281,7 @@ async fn a_slow_client_holds_up_nobody() {
             .unwrap()
             .is_some()
     );
+
     let last = async {
         let mut last = None;
         while let Some(item) = slow.items.recv().await {
@@ -280,6 +289,7 @@ async fn a_slow_client_holds_up_nobody() {
         }
         last
     };
+
     let last = timeout(Duration::from_secs(60), last).await.unwrap();
     assert!(
         matches!(&last, Some(Item::Failed(reason)) if reason.contains("reads too slowly")),
@@ -294,6 +304,7 @@ async fn a_restarted_server_knows_everything() {
     server
         .must("CREATE STREAM copy AS SELECT * FROM orders; PAUSE CSAS_COPY_1;")
         .await;
+
     // Somebody has written what no server can read.
     let command = "_confluent-ksql-default__command_topic";
     let broken = InputRecord {
@@ -301,6 +312,7 @@ async fn a_restarted_server_knows_everything() {
         ..InputRecord::default()
     };
     cluster.append(command, broken).unwrap();
+
     let second = Server::start(parts(&cluster)).await.unwrap();
     let queries = second.must("LIST QUERIES;").await;
     let states: Vec<&Value> = queries[0]["queries"]
@@ -310,6 +322,7 @@ async fn a_restarted_server_knows_everything() {
         .map(|query| &query["state"])
         .collect();
     assert_eq!(states, ["PAUSED", "ERROR"]);
+
     // Each learns what the other has done.
     second.must("DROP STREAM copy;").await;
     eventually("the end of a stream", || async {
@@ -337,6 +350,7 @@ async fn a_file_of_statements_is_all_that_runs() {
         )
         .unwrap();
     assert_eq!(cluster.records("COPY").len(), 1);
+
     let failure = server
         .execute("DROP STREAM copy;", &mut Session::default())
         .await
@@ -346,6 +360,7 @@ async fn a_file_of_statements_is_all_that_runs() {
         "{}",
         failure.message
     );
+
     let failure = Server::headless(parts(&cluster), "LIST STREAMS;")
         .await
         .unwrap_err();
@@ -376,11 +391,13 @@ async fn records_are_printed_with_their_likely_formats() {
     cluster
         .append("raw", record(&[0, 0, 0, 8], b"text"))
         .unwrap();
+
     let mut rows = server.ask("PRINT 'raw' FROM BEGINNING LIMIT 2;").await;
     let mut lines = Vec::new();
     while let Some(Item::Line(line)) = rows.items.recv().await {
         lines.push(line);
     }
+
     assert_eq!(
         lines,
         [
@@ -388,6 +405,7 @@ async fn records_are_printed_with_their_likely_formats() {
             "Value format: KAFKA_STRING\nrowtime: 1970-01-01T00:00:01.000Z, key: 8, value: text, partition: 0",
         ]
     );
+
     let failure = server
         .select("PRINT 'rwa';", &Session::default())
         .await
@@ -420,6 +438,7 @@ async fn a_bad_record_harms_no_other() {
             "CREATE STREAM shares AS SELECT 100 / n AS share, CAST(text AS INT) AS number FROM parts EMIT CHANGES;",
         )
         .await;
+
     let records = [
         "12,comma separated",
         r#"{"N":5,"TEXT":"7"}"#,
@@ -428,6 +447,7 @@ async fn a_bad_record_harms_no_other() {
         r#"{"N":"five","TEXT":"7"}"#,
         r#"{"N":10,"TEXT":"99999999999"}"#,
     ];
+
     for record in records {
         let value = Some(record.into());
         cluster
@@ -440,12 +460,14 @@ async fn a_bad_record_harms_no_other() {
             )
             .unwrap();
     }
+
     let expected = [
         row([Data::Int32(20), Data::Int32(7)]),
         row([Data::Null, Data::Int32(7)]),
         row([Data::Int32(10), Data::Null]),
     ];
     assert_eq!(server.rows("SELECT * FROM shares;").await, expected);
+
     let too_large = "INSERT INTO parts VALUES (99999999999, 'a');";
     let failure = server
         .execute(too_large, &mut Session::default())
@@ -466,6 +488,7 @@ async fn a_stream_that_is_read_stays() {
     server
         .must("CREATE STREAM copy AS SELECT * FROM orders;")
         .await;
+
     let failure = server
         .execute("DROP STREAM orders;", &mut Session::default())
         .await
@@ -571,6 +594,7 @@ async fn a_registry_that_is_silent_holds_up_no_other_statement() {
         "ORDERS"
     );
     meet().await.unwrap();
+
     let failure = asking.await.unwrap().unwrap_err();
     assert!(
         failure
@@ -610,6 +634,7 @@ async fn print_reads_records_whose_schemas_are_registered() {
     })
     .await
     .unwrap();
+
     for format in ["AVRO", "PROTOBUF", "JSON_SR"] {
         let name = format!("of_{format}");
         let topic = format!("topic_{format}");
@@ -623,12 +648,14 @@ async fn print_reads_records_whose_schemas_are_registered() {
                 "INSERT INTO {name} VALUES ('a', 7, 1.5, ARRAY['x']);"
             ))
             .await;
+
         let mut rows = server
             .ask(&format!("PRINT '{topic}' FROM BEGINNING LIMIT 1;"))
             .await;
         let Some(Item::Line(line)) = rows.items.recv().await else {
             panic!("there is no line")
         };
+
         assert!(
             line.contains(&format!("Value format: {format}\n")),
             "{line}"
@@ -656,6 +683,7 @@ async fn schemas_are_asserted() {
     server
         .must("CREATE STREAM a (n INT) WITH (kafka_topic='a', partitions=1, value_format='AVRO');")
         .await;
+
     let answer = &server.must("ASSERT SCHEMA SUBJECT 'a-value' ID 1;").await[0];
     assert_eq!(
         (&answer["subject"], &answer["id"], &answer["exists"]),
@@ -664,6 +692,7 @@ async fn schemas_are_asserted() {
     server
         .must("ASSERT SCHEMA ID 1; ASSERT NOT EXISTS SCHEMA SUBJECT 'b' ID 1;")
         .await;
+
     for (statement, message) in [
         (
             "ASSERT SCHEMA SUBJECT 'b' TIMEOUT 1 MILLISECONDS;",
@@ -791,6 +820,7 @@ async fn the_servers_limits_hold_for_every_kind_of_request() {
             .message
             .contains("has disabled INSERT")
     );
+
     let properties = [(
         "ksql.streams.auto.offset.reset".to_owned(),
         "earliest".to_owned(),
@@ -860,6 +890,7 @@ async fn a_pull_query_on_a_table_has_its_headers() {
             "CREATE TABLE t ({columns}) WITH (kafka_topic='t', partitions=1, format='JSON');"
         ))
         .await;
+
     let headers = [("h".to_owned(), Some("x".into()))].into_iter().collect();
     let record = InputRecord {
         key: Some("1".into()),

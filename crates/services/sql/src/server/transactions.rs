@@ -37,6 +37,7 @@ pub(super) async fn are_allowed(
         if !error.is_retriable() || started.elapsed() >= TIMEOUT {
             return Err(error.into());
         }
+
         // Mainstem's broker lowers the replication factor if it must, and has had the time for that.
         let is_unavailable = error.code() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         if is_unavailable
@@ -45,6 +46,7 @@ pub(super) async fn are_allowed(
         {
             return Ok(false);
         }
+
         sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
     }
@@ -54,16 +56,19 @@ async fn find_coordinator(cluster: &Cluster, transactional_id: &str) -> Result<b
     const TRANSACTION: i8 = 1;
     const LAST_WITH_ONE_KEY: i16 = 3;
     let connection = cluster.any().await?;
+
     // A broker that takes no markers can be in no transaction. Earlier versions of Mainstem's are such brokers.
     if !connection.has(ApiKey::WriteTxnMarkers) {
         return Ok(false);
     }
+
     let request = FindCoordinatorRequest {
         key: transactional_id.into(),
         key_type: TRANSACTION,
         ..Default::default()
     };
     let version = connection.version_of::<FindCoordinatorRequest>(LAST_WITH_ONE_KEY)?;
+
     match ErrorCode(connection.request_in(&request, version).await?.error_code) {
         ErrorCode::NONE => Ok(true),
         // During a rolling upgrade, new brokers respond so for as long as an earlier one is registered.
@@ -86,6 +91,7 @@ async fn is_too_small(admin: &Admin) -> Result<bool, Error> {
     {
         return Ok(false);
     }
+
     let brokers = admin
         .describe_cluster(DescribeClusterOptions::default())
         .await?
@@ -93,6 +99,7 @@ async fn is_too_small(admin: &Admin) -> Result<bool, Error> {
     let Some(broker) = brokers.first() else {
         return Ok(false);
     };
+
     let names = Some(vec!["transaction.state.log.replication.factor".to_owned()]);
     let options = DescribeConfigsOptions {
         names,
@@ -123,6 +130,7 @@ pub(super) async fn write_command(
         may_be_committed: false,
         offset: None,
     };
+
     let started = Instant::now();
     let mut backoff = FIRST_BACKOFF;
     loop {
@@ -185,6 +193,7 @@ impl Writer<'_> {
             linger: Duration::ZERO,
             ..producer::Config::default()
         };
+
         // After this, all earlier transactions have ended.
         let mut producer = Producer::new(self.cluster, config)
             .init_transactions()
@@ -192,6 +201,7 @@ impl Writer<'_> {
         if let Some(found) = self.newer_commands().await? {
             return Ok(Some(found));
         }
+
         let Insertion {
             topic,
             timestamp,
@@ -208,6 +218,7 @@ impl Writer<'_> {
             value,
             headers: &[],
         };
+
         let transaction = producer.begin().await?;
         let offset = transaction.send(record).await?.wait().await?.offset;
         (self.may_be_committed, self.offset) = (true, offset);
@@ -225,6 +236,7 @@ impl Writer<'_> {
         consumer
             .assign(&[(at, Start::Offset(self.next_offset))], End::Latest)
             .await?;
+
         let mut found = None;
         while let Some(record) = consumer.next().await? {
             // Another server can have written an equal command.

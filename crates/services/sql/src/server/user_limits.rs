@@ -47,6 +47,7 @@ impl Server {
                     .semaphore(principal, Activity::Statement, CONCURRENT_STATEMENTS);
             turn = turns.acquire_owned().await.ok();
         }
+
         self.with_registry(move || {
             if turn.is_some() {
                 blocking(work)
@@ -76,6 +77,7 @@ impl Server {
                 FailureKind::TooManyRequests,
             )
         };
+
         let mut own = None;
         let mut is_first = false;
         if let Some(principal) = self.1.principal() {
@@ -92,6 +94,7 @@ impl Server {
                 ));
             }
         }
+
         let shared = Arc::clone(of_server).try_acquire_owned().ok();
         // A limit that the operator has chosen is exact. The default one leaves room for one query of each user.
         let has_reserve = || {
@@ -99,6 +102,7 @@ impl Server {
                 && is_first
                 && find_setting(&self.0.parts.settings, "ksql.max.push.queries").is_none()
         };
+
         if shared.is_none() && !has_reserve() {
             let setting = if is_push {
                 "ksql.max.push.queries"
@@ -133,10 +137,12 @@ impl Server {
                 "You own {count} persistent queries, and {setting} allows no more. TERMINATE one of them."
             )));
         }
+
         let properties = &mut write.command.streams_properties;
         let setting = "mainstem.sql.user.max.stream.threads";
         let wanted =
             find_setting(&to_text(properties), THREADS).and_then(|it| it.parse::<usize>().ok());
+
         // More threads than this make no query faster.
         let useful = || (2 * std::thread::available_parallelism().map_or(1, usize::from)).max(16);
         let limit = engine
@@ -145,6 +151,7 @@ impl Server {
         if wanted.is_none_or(|wanted| wanted <= limit) {
             return Ok(None);
         }
+
         // This spelling wins over the others.
         properties.insert(THREADS.to_owned(), limit.to_string().into());
         Ok(Some(Notice::new(

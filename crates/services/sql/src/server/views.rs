@@ -137,6 +137,7 @@ impl Views {
                 let Some(TableChange { key, .. }) = view.keys.change(&tombstone)? else {
                     continue;
                 };
+
                 let (from, to) = layout::hidden_range(&key);
                 let hidden = backend
                     .scan(from, to, Order::Ascending)
@@ -171,12 +172,15 @@ impl Views {
             if let Some(snapshot) = recent {
                 return Ok((view, snapshot));
             }
+
             let (request, response) = oneshot::channel();
             let _ = view.requests.send(request);
+
             // Without a response, the view has ended meanwhile.
             if let Ok(snapshot) = response.await {
                 return Ok((view, snapshot?));
             }
+
             if self
                 .views()
                 .get(&(source.name.clone(), purpose))
@@ -184,6 +188,7 @@ impl Views {
             {
                 return Err(format!("The table {} was dropped or changed.", source.name));
             }
+
             if purpose == Purpose::OnlyCopy {
                 return Err(format!(
                     "The topic of the table {} is read no more.",
@@ -253,6 +258,7 @@ impl Views {
             Some(view) => view.task.abort(),
             None => {}
         }
+
         let storage = &self.services.storage;
         let namespace = if purpose == Purpose::OnlyCopy {
             namespace(source)
@@ -271,6 +277,7 @@ impl Views {
             namespace: namespace.clone(),
             observer: Arc::clone(&observer),
         };
+
         let keys = SourceReader::new(source, &self.host).map_err(|error| error.to_string())?;
         let (requests, received) = mpsc::unbounded_channel();
         let latest = LatestSnapshot::default();
@@ -314,6 +321,7 @@ async fn follow(
             }
             Err(_) => {}
         }
+
         let began = Instant::now();
         *latest.lock() = None;
         let snapshot = Box::pin(Follower::catch_up(&mut follower, &table)).await;
@@ -368,6 +376,7 @@ impl ViewRead {
                 rows.extend(found.map_err(failed)?);
                 continue;
             };
+
             for entry in frozen.scan(from, to.clone(), Order::Ascending) {
                 let (key, row) = entry.map_err(failed)?;
                 if rows.len() == limit {
@@ -377,6 +386,7 @@ impl ViewRead {
                 rows.push(row);
             }
         }
+
         let mut records = Vec::with_capacity(rows.len());
         for row in rows {
             let (partition, record) =

@@ -81,6 +81,7 @@ impl Server {
         if streams.is_empty() {
             return None;
         }
+
         let topics: Vec<&str> = streams
             .iter()
             .map(|source| source.topic_name.as_str())

@@ -74,6 +74,7 @@ impl Bench {
                 kind: TypeText(kind.clone()),
             })?;
         }
+
         let settings = self.engine.settings_for(&self.session);
         let create = ParsedStatement {
             statement: Statement::CreateSource(expected.clone()),
@@ -88,9 +89,11 @@ impl Bench {
         if let Some(command) = planner.plan(&create, 0)?.and_then(|plan| plan.ddl_command) {
             catalogue.apply(&command)?;
         }
+
         let wanted = catalogue
             .source(&expected.name)
             .ok_or_else(|| Error::new("the assertion names no source"))?;
+
         // ksqlDB does not compare windows, so its tests leave them out.
         let compared = PROPERTIES
             .iter()
@@ -155,6 +158,7 @@ impl Bench {
             }
             ExternalRequest::Connect(_) => return Ok(()),
         };
+
         match (is_found, exists) {
             (false, true) => Err(Error::new(format!("{what} does not exist"))),
             (true, false) => Err(Error::new(format!("{what} exists"))),
@@ -182,12 +186,14 @@ impl Bench {
         } else {
             values.columns.len()
         };
+
         if values.values.len() != width {
             let given = values.values.len();
             return Err(Error::new(format!(
                 "Expected a value for each column. Expected {width}, got {given}"
             )));
         }
+
         if is_tombstone
             && source
                 .schema
@@ -198,12 +204,14 @@ impl Bench {
                 "Unexpected value columns specified in ASSERT NULL VALUES.",
             ));
         }
+
         let bounds = Bounds::read(values).map_err(Error::new)?;
         let mut row = values.clone();
         if source.window.is_some() && !row.columns.is_empty() {
             let pairs = row.columns.into_iter().zip(row.values);
             (row.columns, row.values) = pairs.filter(|(name, _)| !Bounds::has(name)).unzip();
         }
+
         let inserted = insertion(source, &row, self.engine.functions(), 0, Some(&registry))?;
         let Some(found) = self.records(&source.topic).nth(seen) else {
             return Err(Error::new(format!(
@@ -211,10 +219,12 @@ impl Bench {
                 quoted(&source.name)
             )));
         };
+
         let mut key = inserted.key;
         if let (Some(window), Some(key)) = (source.window, &mut key) {
             key.extend(bounds.suffix(window, found.key.as_deref().unwrap_or_default()));
         }
+
         let has_time = values.columns.iter().any(|column| column == "ROWTIME");
         let wanted = InputRecord {
             timestamp: if has_time {
@@ -226,12 +236,14 @@ impl Bench {
             value: inserted.value.filter(|_| !is_tombstone).map(Into::into),
             ..found.clone()
         };
+
         if self
             .has_columns(source, (found, &wanted), &values.columns)
             .map_err(Error::new)?
         {
             return Ok(());
         }
+
         let shown = |record: &InputRecord| shown(record, Some(source), &registry);
         Err(Error::new(format!(
             "Expected record does not match actual.\nfound  {}\nwanted {}",
@@ -307,11 +319,13 @@ impl Bounds {
                 .and_then(|bytes| bytes.try_into().ok())
                 .map_or(0, i64::from_be_bytes)
         };
+
         if window.kind == WindowKind::Session {
             let start = self.start.unwrap_or(number(8));
             let end = self.end.unwrap_or(number(16));
             return [end.to_be_bytes(), start.to_be_bytes()].concat();
         }
+
         // The key has only the start. If the assertion names both bounds, the wrong one shows.
         let found = number(8);
         let size = window.size_ms();

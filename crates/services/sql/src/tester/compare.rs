@@ -56,6 +56,7 @@ impl Bench {
             .iter()
             .filter_map(|record| record["topic"].as_str())
             .collect_set();
+
         for topic in names {
             let wanted: Vec<&Value> = expected
                 .iter()
@@ -67,6 +68,7 @@ impl Bench {
                 .iter()
                 .map(|record| shown(record, source, &registry))
                 .collect();
+
             if found.len() != wanted.len() {
                 let found = found.len();
                 let wanted = wanted.len();
@@ -74,6 +76,7 @@ impl Bench {
                     "{topic} has {found} records and not {wanted}: {shown:?} {log:?}"
                 ));
             }
+
             for (place, (record, wanted)) in found.iter().zip(wanted).enumerate() {
                 same(record, wanted, source, &registry).map_err(|problem| {
                     format!(
@@ -123,12 +126,14 @@ fn same(
             return Err(format!("the {name} differs"));
         }
     }
+
     if wanted["window"].is_object() && !is_in_window(record, &wanted["window"], source) {
         return Err("the window differs".to_owned());
     }
     if wanted["headers"].is_array() && headers(&wanted["headers"])? != record.headers {
         return Err(format!("the headers differ: they are {:?}", record.headers));
     }
+
     match wanted["timestamp"].as_i64() {
         Some(timestamp) if timestamp != record.timestamp => Err("the timestamp differs".to_owned()),
         _ => Ok(()),
@@ -228,6 +233,7 @@ fn equal_numbers(found: &Value, wanted: &Value, kind: Option<&SqlType>) -> bool 
         let numbers = found.parse::<f64>().ok().zip(wanted.parse::<f64>().ok());
         return numbers.is_some_and(|(a, b)| a.total_cmp(&b).is_eq() || (a - b).abs() < TOLERANCE);
     }
+
     let numbers = found
         .parse::<Decimal>()
         .ok()

@@ -42,6 +42,7 @@ pub fn cases(text: &str) -> Result<Vec<Case>> {
                 .collect(),
             None => vec![String::new()],
         };
+
         for format in strings("format") {
             for config in strings("config") {
                 let text = case
@@ -115,6 +116,7 @@ impl Case {
             topic["partitions"].is_number() || topic["replicas"].is_number()
         });
         register_schemas(&self.json, &bench.registry, true).map_err(Failure::Earlier)?;
+
         let mut has_query = false;
         let text = self.statements.join("\n");
         let statements = statements(&text);
@@ -134,6 +136,7 @@ impl Case {
                 bench.run(&parsed).map_err(failed)?;
             }
         }
+
         self.add_topics(bench, |_| true);
         bench
             .feed(list(&self.json["inputs"]))
@@ -198,6 +201,7 @@ pub fn register_schemas(case: &Value, registry: &Memory, with_inputs: bool) -> R
                 }
             };
             given.references = used.iter().map(reference).collect();
+
             let subject = format!("{name}-{part}");
             let id = topic[format!("{part}SchemaId")]
                 .as_i64()
@@ -206,6 +210,7 @@ pub fn register_schemas(case: &Value, registry: &Memory, with_inputs: bool) -> R
                 Some(id) => registry.register_with_id(&subject, &given, id),
                 None => drop(registry.register(&subject, &given).map_err(text)?),
             }
+
             for used in used {
                 let name = used["name"].as_str().unwrap_or_default();
                 let definition = definition(&used["schema"], &used["format"]);

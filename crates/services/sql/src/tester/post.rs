@@ -29,6 +29,7 @@ impl Bench {
             check_source(source, expected)
                 .map_err(|problem| format!("source {name}: {problem}"))?;
         }
+
         if let Some(pattern) = post["topics"]["blacklist"].as_str() {
             let forbidden =
                 AnchoredPattern::new(pattern).map_err(|error| format!("blacklist: {error}"))?;
@@ -39,6 +40,7 @@ impl Bench {
                 return Err(format!("the topic {name} is on the blacklist {pattern}"));
             }
         }
+
         for expected in list(&post["topics"]["topics"]) {
             let name = expected["name"]
                 .as_str()
@@ -71,8 +73,10 @@ impl Bench {
                 .iter()
                 .map(|formats| check_formats(formats, expected));
             results.reduce(Result::or).unwrap_or(Ok(()))?;
+
             let topics = query.plan.physical_plan.topics().into_iter();
             let mut counts = topics.filter_map(|topic| Some(self.topics.get(topic)?.partitions));
+
             // Each side of a join by foreign key keeps its own number of partitions.
             partitions = if query
                 .internal_topics
@@ -95,12 +99,14 @@ impl Bench {
             check_formats(&source.formats, expected)?;
             check_window(source.window, &expected["keyFormat"])?;
         }
+
         same("partitions", &json!(partitions), &expected["partitions"])?;
         for part in ["key", "value"] {
             let schema = &expected[format!("{part}Schema")];
             if schema.is_null() {
                 continue;
             }
+
             // The internal topics of a join share one subject for their keys.
             let sample = owner.and_then(|query| query.samples.get(name));
             let bytes = sample.and_then(|it| {
@@ -110,6 +116,7 @@ impl Bench {
                     it.value.as_deref()
                 }
             });
+
             let found = match bytes {
                 Some([0, a, b, c, d, ..]) => {
                     self.registry.schema(i32::from_be_bytes([*a, *b, *c, *d]))
@@ -119,6 +126,7 @@ impl Bench {
                     .latest(&format!("{name}-{part}"))
                     .map(|latest| latest.definition),
             };
+
             let found = found.map_err(|error| error.to_string())?;
             let wanted = definition(schema, &Value::Null).text;
             if !is_same_schema(&found, &wanted) {
@@ -139,6 +147,7 @@ fn check_source(source: &Source, expected: &Value) -> Result {
             return Err(format!("the schema is {}\nand not {schema}", source.schema));
         }
     }
+
     let kind = expected["type"].as_str().map(str::to_uppercase);
     same("type", &json!(source.kind.to_string()), &json!(kind))?;
     same("isSource", &json!(source.read_only), &expected["isSource"])?;

@@ -61,6 +61,7 @@ impl Bench {
         let replaced = self
             .position(&plan.query_id)
             .map(|index| (index, self.queries.remove(index)));
+
         // A new query reads its topics from their beginning.
         let (index, state, unread) = match replaced {
             Some((index, old)) => (index, old.state, old.backlog.unwrap_or_default()),
@@ -87,6 +88,7 @@ impl Bench {
             internal_topics.extend(part.repartition_sinks);
             internal_topics.extend(part.changelogs.into_iter().map(|changelog| changelog.topic));
         }
+
         let options = TaskOptions {
             state: state.clone(),
             errors: ErrorPolicy::new(move |failed| {
@@ -104,6 +106,7 @@ impl Bench {
             emit_interval: Duration::ZERO,
             ..TaskOptions::new(application_id)
         };
+
         let driver =
             TestDriver::with_options(&topology, options).map_err(|error| failed(&error))?;
         let sink = self.catalogue().source(&plan.sink);
@@ -162,15 +165,18 @@ impl Bench {
             samples,
             ..
         } = &mut self.queries[index];
+
         if let Some(backlog) = backlog {
             backlog.push((topic.to_owned(), record.clone()));
             return Ok(());
         }
+
         match driver.send(topic, record) {
             Ok(()) => {}
             Err(streams::Error::UnknownTopic(_)) => return Ok(()),
             Err(error) => return Err(failed(&error)),
         }
+
         for name in internal_topics.iter() {
             samples.extend(
                 driver
@@ -179,6 +185,7 @@ impl Bench {
                     .map(|record| (Arc::clone(name), record)),
             );
         }
+
         let (sink, results) = (sink.clone(), driver.take(sink));
         for OutputRecord {
             timestamp,

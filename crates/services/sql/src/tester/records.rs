@@ -128,6 +128,7 @@ impl Part {
         if let Some(json) = self.codec.decode_example(bytes) {
             return json.unwrap_or_else(Value::String);
         }
+
         match self.format {
             Format::Json => parse_exactly(&String::from_utf8_lossy(bytes)).unwrap_or_default(),
             Format::Delimited => String::from_utf8_lossy(bytes).into(),
@@ -164,6 +165,7 @@ pub fn record(
             .bytes(&input["value"])?
             .map(Into::into);
     }
+
     let window = &input["window"];
     if let (Some(key), Some(start), Some(end)) = (
         &mut record.key,
@@ -179,6 +181,7 @@ pub fn record(
         };
         *key = [key.as_ref(), &suffix].concat().into();
     }
+
     record.headers = headers(&input["headers"])?;
     Ok(record)
 }

@@ -33,6 +33,7 @@ pub fn script_tests(script: &str) -> Vec<ScriptTest> {
         error: None,
     };
     let mut tests = vec![empty("statements")];
+
     for line in script.lines() {
         let directive = line
             .trim()
@@ -51,6 +52,7 @@ pub fn script_tests(script: &str) -> Vec<ScriptTest> {
             }
         }
     }
+
     tests.retain(|test| text::split(&test.statements) != text::split(""));
     tests
 }
@@ -71,6 +73,7 @@ impl ScriptTest {
         };
         let statements = statements(&self.statements);
         let mut result = Ok(());
+
         for (index, statement) in statements.iter().enumerate() {
             let Err(error) = runner.run_text(statement, &self.statements) else {
                 continue;
@@ -83,6 +86,7 @@ impl ScriptTest {
             });
             break;
         }
+
         self.error
             .as_ref()
             .map_or(Ok(()), |expected| judge_error(result, expected))
@@ -213,6 +217,7 @@ ASSERT VALUES t (id, c, WINDOWSTART) VALUES (1, 1, 2000);
             results[2]
         );
         assert_eq!(results[3].1, Ok(()));
+
         let shown = results[4].1.as_ref().unwrap_err();
         assert!(
             shown.contains("found  1 in the window from 1000 ->"),

@@ -62,6 +62,7 @@ fn a_test_runs_the_scripts_beside_it() {
     let create = "CREATE STREAM a (n INT) WITH (kafka_topic='a', value_format='JSON'); INSERT INTO a VALUES (1);";
     std::fs::write(folder.path().join("a.sql"), create).unwrap();
     std::fs::write(folder.path().join("loop.sql"), "RUN SCRIPT 'loop.sql';").unwrap();
+
     let run = |test| script_tests(test)[0].run_in(folder.path());
     assert_eq!(
         run("RUN SCRIPT 'a.sql'; ASSERT VALUES a (n) VALUES (1);"),

@@ -26,6 +26,7 @@ fn recorded_plans_run_with_ksqldbs_internal_topics() {
     };
     let mut counts = BTreeMap::new();
     let mut failures = Vec::new();
+
     for folder in folders(Path::new(&root))
         .iter()
         .flat_map(|case| folders(case))
@@ -35,6 +36,7 @@ fn recorded_plans_run_with_ksqldbs_internal_topics() {
             Err(error) => failures.push(format!("{}: {error}", folder.display())),
         }
     }
+
     println!("{counts:#?}");
     assert!(
         !counts.is_empty() && failures.is_empty(),
@@ -55,6 +57,7 @@ fn check(folder: &Path) -> Result<&'static str, String> {
         if let Some((_, failed)) = engine.broken().next() {
             return Err(failed.reason.clone());
         }
+
         for action in actions {
             let Action::Start(query) = action else {
                 continue;
@@ -72,6 +75,7 @@ fn check(folder: &Path) -> Result<&'static str, String> {
             };
         }
     }
+
     let Some(ours) = last else {
         return Ok("has no query");
     };
@@ -79,6 +83,7 @@ fn check(folder: &Path) -> Result<&'static str, String> {
     if theirs.contains("KTABLE-FK-JOIN") {
         return Ok("joins by foreign key, and is rebuilt");
     }
+
     let ours = names(&ours);
     let theirs = names(&theirs);
     let without_numbers = |names: &BTreeSet<String>| -> Vec<String> {
@@ -87,6 +92,7 @@ fn check(folder: &Path) -> Result<&'static str, String> {
             .map(|name| name.replace(|character: char| character.is_ascii_digit(), ""))
             .collect()
     };
+
     if ours == theirs {
         Ok("has the same names")
     } else if without_numbers(&ours) == without_numbers(&theirs) {

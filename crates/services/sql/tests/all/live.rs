@@ -62,6 +62,7 @@ impl LiveServer {
             .entry("ksql.streams.state.dir".to_owned())
             .or_insert_with(|| state.display().to_string());
         settings.insert("ksql.service.id".to_owned(), SERVICE.to_owned());
+
         let runtime = Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -216,6 +217,7 @@ impl Client {
                 command.value.as_deref(),
             );
         }
+
         let queries = engine.queries().map(|(id, query)| {
             let topics = query
                 .plan
@@ -243,6 +245,7 @@ impl Client {
                         }),
                     );
                 }
+
                 let ends = admin
                     .list_offsets(&wanted, IsolationLevel::ReadUncommitted)
                     .await
@@ -294,6 +297,7 @@ impl Client {
                     value,
                     headers: &headers,
                 };
+
                 let delivery = producer.send(record).await.unwrap();
                 producer.flush().await.unwrap();
                 delivery.wait().await.unwrap();
@@ -318,6 +322,7 @@ impl Client {
             let mut consumer = Consumer::new(&self.cluster, config);
             let mut records = Vec::new();
             consumer.assign(&starts, End::Latest).await.unwrap();
+
             while let Some(record) = consumer.next().await.unwrap() {
                 let header = |it: consumer::ConsumedHeader| {
                     (String::from_utf8_lossy(&it.key).into_owned(), it.value)

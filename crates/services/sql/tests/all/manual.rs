@@ -58,6 +58,7 @@ async fn the_examples_run() {
             .filter_map(|rest| rest.split("```").next())
             .collect();
         assert!(!blocks.is_empty(), "{name} has no examples");
+
         let server = server().await;
         let mut session = Session::default();
         for block in blocks {

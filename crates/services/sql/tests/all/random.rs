@@ -69,6 +69,7 @@ fn rounds(make: MakeQueries) {
         FIXED_SEED
     };
     let mut failures = Vec::new();
+
     for seed in first.. {
         let started = Instant::now();
         match round(seed, make) {
@@ -86,6 +87,7 @@ fn rounds(make: MakeQueries) {
             std::env::var("MAINSTEM_TEST_PAUSE_FACTOR").map_or(3, |factor| factor.parse().unwrap());
         thread::sleep(started.elapsed().min(Duration::from_secs(10)) * pause);
     }
+
     assert!(
         failures.is_empty(),
         "the seeds {failures:?} fail; set MAINSTEM_TEST_SEED to repeat one"
@@ -203,6 +205,7 @@ fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
                 difference.map(|difference| format!("q{index}: {}\n{difference}", query.push())),
             );
         }
+
         agreements = if differences.is_empty() {
             agreements + 1
         } else {
@@ -264,6 +267,7 @@ fn check(
     };
     compare("the persistent query", pull("")?, expected)?;
     compare("the push query", pushed.rows(query)?, expected)?;
+
     let Some(row) = expected.first().filter(|_| query.is_table) else {
         return Ok(());
     };
@@ -277,6 +281,7 @@ fn check(
         pull(&format!("WHERE k0 = '{}'", row[0]))?,
         &with_key,
     )?;
+
     let keys = |table: &Table| table.iter().map(|row| row[0].clone()).collect::<Vec<_>>();
     let ordered = keys(&pull("ORDER BY k0 DESC")?);
     let mut descending = keys(expected);

@@ -240,6 +240,7 @@ fn has_privilege(
             ));
         }
     };
+
     let asks_for = |wanted: &str| {
         privileges
             .split(',')
@@ -265,6 +266,7 @@ fn has_privilege(
                 }
                 _ => {}
             }
+
             relation
                 .map(|it| {
                     (it.may_select && asks_for("select")) || (it.may_insert && asks_for("insert"))
@@ -282,6 +284,7 @@ fn check_privileges(function: &str, privileges: &str) -> Result<()> {
         "has_table_privilege" => "select insert update references delete truncate trigger rule",
         _ => "select insert update references",
     };
+
     for privilege in privileges.to_ascii_lowercase().split(',').map(str::trim) {
         if !known
             .split(' ')

@@ -12,6 +12,7 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
         .add(&[database]);
         return Ok(());
     }
+
     if name == "schemata" {
         rows.columns("catalog_name schema_name schema_owner");
         NAMESPACES
@@ -19,6 +20,7 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
             .for_each(|(_, schema)| rows.add(&[database, schema, user]));
         return Ok(());
     }
+
     for relation in context.all_relations()? {
         let table = &*relation.table;
         match name {
@@ -111,6 +113,7 @@ fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
          numeric_precision numeric_precision_radix numeric_scale datetime_precision udt_catalog udt_name dtd_identifier \
          udt_schema=pg_catalog is_self_referencing=NO is_identity=NO identity_cycle=NO is_generated=NEVER is_updatable=NO",
     );
+
     for (
         index,
         Column {
@@ -134,6 +137,7 @@ fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
             ),
             _ => (None, None, None),
         };
+
         let second_digits =
             (kind.category() == 'D').then_some(if *kind == Type::Date { 0_i32 } else { 6 });
         let octets = matches!(kind, Type::Text | Type::Varchar).then_some(1_i32 << 30);

@@ -189,6 +189,7 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
                 .collect::<Vec<_>>(),
         )
     };
+
     let numbers = each(&|column| column as u32 + 1);
     match name {
         "pg_attribute" => add_attributes(index, &mut relation.key_columns(), &[], rows),

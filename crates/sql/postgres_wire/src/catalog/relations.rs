@@ -29,6 +29,7 @@ fn parse(line: &str) -> Option<Relation> {
     };
     let mut columns: Vec<Column> = words.map(column).collect::<Option<_>>()?;
     let listed_columns = columns.len();
+
     if oid < FIRST_VIEW_OID {
         let system = [("tableoid", Type::Oid), ("xmin", Type::Xid)];
         columns.extend(system.map(|(name, kind)| Column {
@@ -36,6 +37,7 @@ fn parse(line: &str) -> Option<Relation> {
             ..Column::new(name, kind)
         }));
     }
+
     let key = Vec::from_iter((columns[0].name == "oid").then_some(0));
     let table = Arc::new(Table {
         oid,

@@ -70,6 +70,7 @@ impl<'a> RowBuilder<'a> {
                 .iter()
                 .position(|it| it.name == name)
                 .expect("the relation has the column");
+
             match constant
                 .map(|text| Value::parse(text, self.table.columns[index].kind, &Zone::utc()))
             {

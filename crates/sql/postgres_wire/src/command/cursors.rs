@@ -27,6 +27,7 @@ impl Declare {
                 tokens.require("no scroll")?;
             }
         }
+
         let has_hold = !tokens.eat("without hold") && tokens.eat("with hold");
         tokens.require("for")?;
         Ok(Self {
@@ -54,6 +55,7 @@ impl Fetch {
                 "cursor can only scan forward",
             ));
         }
+
         if tokens.is_any("first last absolute relative") {
             return Err(unsupported(&format!("the direction {}", tokens.peek())).at(tokens.offset));
         }
@@ -65,6 +67,7 @@ impl Fetch {
         if count.is_some() {
             tokens.next();
         }
+
         tokens.eat_any("from in");
         let cursor = tokens.name()?;
         let mut timeout = None;
@@ -74,6 +77,7 @@ impl Fetch {
             timeout = Some(parse_duration(&value).ok_or_else(|| invalid_value("timeout", &value))?);
             tokens.require(")")?;
         }
+
         Ok(Self {
             cursor,
             count: count.unwrap_or(1),

@@ -95,6 +95,7 @@ fn modes(tokens: &mut Tokens<'_>, prefix: &str) -> Result<Vec<Assignment>> {
         ("deferrable", "deferrable", "on"),
         ("not deferrable", "deferrable", "off"),
     ];
+
     let mut modes = Vec::new();
     while !tokens.is_at_end() && modes.len() < MODES.len() {
         let found = MODES.iter().find(|(words, ..)| tokens.eat(words));
@@ -133,6 +134,7 @@ fn assignments(tokens: &mut Tokens<'_>) -> Result<Vec<Assignment>> {
     if tokens.eat("transaction") {
         return modes(tokens, "");
     }
+
     let name = setting(tokens)?;
     tokens.eat_any("to =");
     if tokens.eat("default") || (name == "timezone" && tokens.eat("local")) {
@@ -142,6 +144,7 @@ fn assignments(tokens: &mut Tokens<'_>) -> Result<Vec<Assignment>> {
             is_local,
         }]);
     }
+
     let mut value = String::new();
     if name == "timezone" && tokens.eat("interval") {
         // The offsets of POSIX count westward.
@@ -159,6 +162,7 @@ fn assignments(tokens: &mut Tokens<'_>) -> Result<Vec<Assignment>> {
             is_local,
         }]);
     }
+
     loop {
         let item = tokens.value()?;
         value += &if name == "search_path" {

@@ -28,6 +28,7 @@ impl Session {
         if name.is_empty() {
             self.statements.remove(name);
         }
+
         let kind = |oid: u32| match oid {
             0 => Ok(Type::Unknown),
             _ => Type::from_oid(oid)
@@ -37,6 +38,7 @@ impl Session {
             .map(|_| kind(body.i32()?.cast_unsigned()))
             .collect::<Result<Vec<_>>>()?;
         body.end()?;
+
         let mut statements = command::split(text);
         let tokens = statements.next().unwrap_or_else(|| Tokens::new(""));
         if statements.next().is_some() {
@@ -45,6 +47,7 @@ impl Session {
                 "cannot insert multiple commands into a prepared statement",
             ));
         }
+
         let mut statement = self.prepare(tokens, &types, link)?;
         statement.size_bytes += name.len();
         if self.statements.contains_key(name) {
@@ -53,6 +56,7 @@ impl Session {
                 format!("prepared statement \"{name}\" already exists"),
             ));
         }
+
         if !name.is_empty() {
             let sizes = self.statements.values().map(|it| it.size_bytes);
             check_room(
@@ -61,6 +65,7 @@ impl Session {
                 &mut sizes.chain([statement.size_bytes]),
             )?;
         }
+
         self.statements.insert(name.to_owned(), Rc::new(statement));
         link.output.message(b'1', &[]);
         Ok(())
@@ -72,12 +77,14 @@ impl Session {
         let name = body.string()?;
         let statement = self.statement(body.string()?)?;
         self.check_not_failed(&statement.command)?;
+
         let parameters = self.read_parameters(body, &statement.parameters)?;
         let formats = body.formats()?;
         body.end()?;
         if let Some(columns) = self.columns_of(&statement) {
             formats.check_count(columns.len(), "columns")?;
         }
+
         self.revalidate(&statement, link)?;
         let mut portal = self.new_portal(statement, parameters, formats);
         portal.size_bytes += size_bytes;
@@ -97,6 +104,7 @@ impl Session {
                 types.len()
             )));
         }
+
         let read = |(index, kind): (usize, &Type)| match body.value()? {
             None => Ok(Value::Null),
             Some(bytes) if formats.is_binary(index) => binary::read(bytes, *kind),

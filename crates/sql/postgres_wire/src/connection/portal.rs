@@ -130,6 +130,7 @@ impl Session {
                 &mut sizes.chain([portal.size_bytes]),
             )?;
         }
+
         self.portals.insert(name.to_owned(), portal);
         Ok(())
     }
@@ -163,6 +164,7 @@ impl Session {
                 .state
                 .start_query(&statement.text, link.backend.now_micros()),
         }
+
         let parameters = match portal.source.take() {
             Source::Parameters(parameters) => parameters,
             // The user may have lost a right since the last rows.
@@ -175,6 +177,7 @@ impl Session {
             open => return Ok(open),
         };
         self.revalidate(statement, link)?;
+
         let rows = match (&statement.plan, &statement.command) {
             (Plan::Query { query, .. }, Command::Explain) => query
                 .borrow()
@@ -209,6 +212,7 @@ impl Session {
                 if *is_write {
                     self.transaction.last_write_step = self.transaction.step;
                 }
+
                 match rows {
                     Rows::Complete(rows) => rows,
                     Rows::Written(count) => {
@@ -253,6 +257,7 @@ impl Session {
         let mut count = 0;
         let mut ready_rows = 0;
         let mut has_ended = false;
+
         while count < request.max_rows && ready_rows < MAX_READY_ROWS && !has_ended {
             let timeout = match (request.wait, &source) {
                 (Wait::ForFirst, Source::Subscription(_)) if count > 0 => Duration::ZERO,
@@ -261,6 +266,7 @@ impl Session {
                 ),
                 _ => Duration::MAX,
             };
+
             match self.next_event(&mut source, timeout, link)? {
                 Event::Row(row) => {
                     write_row(&row, count, &request.destination, &mut encoder, link)?;
@@ -272,6 +278,7 @@ impl Session {
                 Event::End => has_ended = true,
             }
         }
+
         portal.source = if has_ended {
             Source::List(Default::default())
         } else {

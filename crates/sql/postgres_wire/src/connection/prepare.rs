@@ -76,6 +76,7 @@ impl Session {
             columns: None,
             size_bytes,
         };
+
         if let Some(body) = body {
             statement.text = body.text;
             self.plan(&mut statement, link)
@@ -84,6 +85,7 @@ impl Session {
                     None => without_offset(&error),
                 })?;
         }
+
         statement.size_bytes += size_of_val(&statement.parameters[..]);
         let names = match &statement.command {
             Command::Explain => vec!["QUERY PLAN"],
@@ -115,6 +117,7 @@ impl Session {
                 ..
             },
         ) = (self.context(link)?, statement);
+
         if is_query(text) {
             let query = context.prepare(text, parameters)?;
             (*parameters, *columns) = (query.parameters().to_vec(), Some(query.columns().to_vec()));
@@ -125,6 +128,7 @@ impl Session {
             };
             return Ok(());
         }
+
         *parameters = literals::infer_types(text, parameters, &context);
         *text = names::unfold(text, &*context.database);
         let examples: Vec<_> = parameters.iter().copied().map(literals::example).collect();
@@ -156,6 +160,7 @@ impl Session {
         else {
             return Ok(());
         };
+
         let context = self.context(link)?;
         if functions_version.get() != context.functions_version()
             || !context.is_current(&query.borrow())?

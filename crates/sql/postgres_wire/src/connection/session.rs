@@ -91,6 +91,7 @@ impl Session {
             b'C' => self.close(&mut body, link),
             _ => Err(unsupported("the message FunctionCall")),
         };
+
         if let Err(error) = handled {
             if [
                 codes::CONNECTION_FAILURE,
@@ -107,6 +108,7 @@ impl Session {
             link.output.report("ERROR", &error, text);
             self.awaits_sync = true;
         }
+
         if b"SQF".contains(&tag) {
             self.sync(link);
             link.flush()?;
@@ -143,6 +145,7 @@ impl Session {
                 let message = format!("there is no parameter ${}", statement.parameters.len());
                 return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
             }
+
             let formats = match &statement.command {
                 Command::Fetch(fetch) => self
                     .portals
@@ -150,11 +153,13 @@ impl Session {
                     .map(|cursor| cursor.formats.clone()),
                 _ => None,
             };
+
             let mut portal =
                 self.new_portal(Rc::new(statement), Vec::new(), formats.unwrap_or_default());
             if let Some(columns) = self.columns_of(&portal.statement) {
                 link.output.describe_rows(Some(columns), &portal.formats);
             }
+
             self.execute(&mut portal, None, link)
                 .map_err(|error| without_offset(&error))?;
             link.flush_if_full()?;
@@ -199,6 +204,7 @@ impl Session {
                 })?;
                 continue;
             }
+
             self.state
                 .settings
                 .lock()

@@ -78,6 +78,7 @@ impl Startup {
                 _ => startup.add(name, value),
             }
         }
+
         body.end()?;
         if startup.user.is_empty() {
             return Err(Error::new(
@@ -121,6 +122,7 @@ impl Startup {
                 .message(b'R', &AUTHENTICATION_CLEARTEXT.to_be_bytes());
             return Ok(Phase::AwaitingPassword(self));
         };
+
         link.output.message(b'R', &AUTHENTICATION_OK.to_be_bytes());
         let CancelKey { process_id, secret } = login.key;
         let database = if self.database.is_empty() {

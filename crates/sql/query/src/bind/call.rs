@@ -27,6 +27,7 @@ impl<'a> Binder<'a> {
         if is_plain && let Some(expr) = self.construct(name, nodes)? {
             return Ok(expr);
         }
+
         let mut arguments = self.expressions(nodes)?;
         let (keys, order) = self.sort_keys(&call.order)?;
         if call.is_within_group {
@@ -41,6 +42,7 @@ impl<'a> Binder<'a> {
             }
             arguments.extend_from_slice(&keys);
         }
+
         let filter = match &call.filter {
             Some(filter) => self.condition(filter, "FILTER")?,
             None => Expr::constant(Value::Bool(true), Type::Bool),
@@ -57,6 +59,7 @@ impl<'a> Binder<'a> {
                 }
             );
         }
+
         match (&expr.function().body, &call.window) {
             (Body::Aggregate(_), _) if expr.operands.is_empty() && !call.has_star => {
                 fail!(
@@ -110,6 +113,7 @@ impl<'a> Binder<'a> {
                         ..self.function(name, operands)?
                     }));
                 }
+
                 operands
                     .iter()
                     .try_for_each(|operand| forbid_rows(operand, "COALESCE"))?;
@@ -135,18 +139,21 @@ impl<'a> Binder<'a> {
                 "cannot pass more than {MAX_ARGUMENTS} arguments to a function"
             );
         }
+
         let mut overloads = functions::overloads(name).to_vec();
         if overloads.is_empty() {
             for signature in self.catalog.functions(name) {
                 overloads.append(&mut Function::parse(signature, &Body::External));
             }
         }
+
         if overloads.is_empty()
             && let Some(function) =
                 functions::streaming::find(self.catalog.streaming_functions(), name, &arguments)
         {
             overloads.push(Arc::new(function));
         }
+
         if overloads.is_empty() && functions::json_records::objects(name).is_some() {
             fail!(
                 SYNTAX_ERROR,
@@ -190,6 +197,7 @@ impl<'a> Binder<'a> {
                 order.resize(keys.len(), Direction::default());
             }
         }
+
         let aggregate = call.stand_in(Op::Aggregate { is_distinct, order });
         operands.extend(keys.into_iter().map(without_padding));
         for operand in &operands {
@@ -199,6 +207,7 @@ impl<'a> Binder<'a> {
                 fail!(GROUPING_ERROR @ window.at, "aggregate function calls cannot contain window function calls");
             }
         }
+
         let aggregate = Expr {
             operands,
             ..aggregate

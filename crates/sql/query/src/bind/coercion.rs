@@ -42,6 +42,7 @@ pub(super) fn common_type(kinds: &[Type], construct: &str) -> Result<Type> {
             common = kind;
         }
     }
+
     match kinds.iter().find(|kind| !cast::is_implicit(**kind, common)) {
         Some(kind) => fail!(
             CANNOT_COERCE,
@@ -90,6 +91,7 @@ impl Binder<'_> {
             }
             (_, from) => fail!(CANNOT_COERCE, "cannot cast type {from} to {to}"),
         }
+
         expr.kind = to;
         Ok(())
     }
@@ -132,6 +134,7 @@ impl Binder<'_> {
             self.common_record(&Vec::from_iter(typed.map(|expr| expr.modifier)))
         });
         let mut modifier = None;
+
         for expr in exprs {
             self.coerce(expr, kind)?;
             modifier = Some(

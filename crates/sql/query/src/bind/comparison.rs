@@ -34,6 +34,7 @@ fn comparison_type(left: Type, right: Type) -> Option<Type> {
             kind => kind,
         },
     };
+
     match kind {
         Type::Varchar => Some(Type::Text),
         _ if kind.is_object() => Some(Type::Oid),
@@ -65,6 +66,7 @@ impl<'a> Binder<'a> {
         else {
             return self.resolve(operator, functions::overloads(operator), operands);
         };
+
         self.make_comparable(operator, left, right)?;
         let are_rows = matches!((&left.op, &right.op), (Op::Row(_), Op::Row(_)));
         Ok(Expr::new(
@@ -89,6 +91,7 @@ impl<'a> Binder<'a> {
                 .zip(&mut right.operands)
                 .try_for_each(|(left, right)| self.make_comparable(operator, left, right));
         }
+
         if has_records(left.kind) && left.kind == right.kind {
             require_similar(self.common_record(&[left.modifier, right.modifier]))?;
         }
@@ -117,12 +120,14 @@ impl<'a> Binder<'a> {
             let array = self.expression(&nodes[1])?;
             self.compare_with_array(operator, value, array)?
         };
+
         if test.kind != Type::Bool {
             fail!(
                 WRONG_OBJECT_TYPE,
                 "ANY and ALL require an operator that yields boolean"
             );
         }
+
         Ok(Expr {
             op: Op::Quantified(quantifier, Box::new(test.op)),
             ..test
@@ -139,6 +144,7 @@ impl<'a> Binder<'a> {
                 "ANY and ALL require an array on the right side"
             ),
         };
+
         let mut test = self.operator(
             operator,
             vec![
@@ -172,6 +178,7 @@ impl<'a> Binder<'a> {
             },
             _ => fail!(SYNTAX_ERROR, "subquery must return only one column"),
         };
+
         let mut test = self.operator(operator, vec![value, row])?;
         let row = test.operands.remove(1);
         let mut plan = relation.plan;
@@ -181,6 +188,7 @@ impl<'a> Binder<'a> {
                 super::references(&relation.columns),
             );
         }
+
         test.operands.push(self.subquery_of(kind, plan, row)?);
         Ok(test)
     }
@@ -268,6 +276,7 @@ impl<'a> Binder<'a> {
             } else {
                 items.append(&mut constants);
             }
+
             for item in items {
                 tests.push(binder.compare_subject(subject, "=", item)?);
             }
@@ -284,6 +293,7 @@ impl<'a> Binder<'a> {
         self.with_subject(subject, &mut |binder, subject| {
             let other = binder.expression(&nodes[1])?;
             let test = binder.compare_subject(subject, "=", other)?;
+
             // PostgreSQL has operators for mixed operands of these types, so the first is not converted.
             let compared = &test.operands[0];
             let is_kept = compared.kind.is_integer()

@@ -35,6 +35,7 @@ impl<'a> Binder<'a> {
             fail!(STATEMENT_TOO_COMPLEX @ node.at, "the statement is nested more than {MAX_DEPTH} levels deep");
         }
         self.depth += 1;
+
         let result = self.count_expressions(1).and_then(|()| self.form(node));
         self.depth -= 1;
         if let Ok(Expr {
@@ -44,6 +45,7 @@ impl<'a> Binder<'a> {
         {
             self.count_literal(value)?;
         }
+
         match result {
             Ok(expr) => Ok(Expr {
                 at: node
@@ -206,6 +208,7 @@ impl<'a> Binder<'a> {
             self.require(&mut condition, Type::Bool, "CASE/WHEN")?;
             operands.extend([condition, self.expression(&branch[1])?]);
         }
+
         let mut default = self.expression(&nodes[nodes.len() - 1])?;
         let (kind, modifier) = self.unify(
             std::iter::once(&mut default)
@@ -214,6 +217,7 @@ impl<'a> Binder<'a> {
             "CASE",
         )?;
         operands.push(default);
+
         let case = Expr {
             modifier,
             ..Expr::new(Op::Case, operands, kind)
@@ -283,6 +287,7 @@ impl<'a> Binder<'a> {
                 "cannot subscript type {kind} because it does not support subscripting"
             );
         }
+
         Ok(Expr {
             modifier,
             ..self.operator("[]", operands)?

@@ -49,6 +49,7 @@ impl<'a> Binder<'a> {
                 .map_err(locate)?;
             self.scopes.push(lateral);
         }
+
         let mut variable = RangeVariable::default();
         let Relation { plan, mut columns } = match &item.source {
             Source::Table(path) => self.table(path, &mut variable),
@@ -84,6 +85,7 @@ impl<'a> Binder<'a> {
             (variable.name, variable.schema) = (alias.name.clone(), None);
             rename(&mut columns, alias)?;
         }
+
         Ok((
             plan,
             Scope {
@@ -104,6 +106,7 @@ impl<'a> Binder<'a> {
         {
             return Ok(relation);
         }
+
         let Some(table) = self
             .catalog
             .table(qualifier.last().map(String::as_str), name)?
@@ -114,11 +117,13 @@ impl<'a> Binder<'a> {
                 path.join(".")
             )
         };
+
         let mut columns = self.new_attributes(table.columns.clone())?;
         for (attribute, number) in columns.iter_mut().zip(1..) {
             attribute.column.origin =
                 Some((table.oid, number)).filter(|_| !attribute.column.is_hidden);
         }
+
         variable.schema = Some(table.schema.clone());
         variable.primary_key = table.key.iter().map(|index| columns[*index].slot).collect();
         intern(&mut self.tables, Arc::clone(&table));
@@ -154,6 +159,7 @@ impl<'a> Binder<'a> {
                 name => values.push((name.to_owned(), value)),
             }
         }
+
         if has_ordinality {
             written.push(self.new_slot()?);
             values.push((
@@ -161,6 +167,7 @@ impl<'a> Binder<'a> {
                 Expr::column(written[calls.len()], Type::Int8),
             ));
         }
+
         let columns = self.new_attributes(
             values
                 .iter()
@@ -208,12 +215,14 @@ impl<'a> Binder<'a> {
                 "the join must be INNER or LEFT for a LATERAL reference"
             );
         }
+
         if matches!(join.kind, JoinKind::Right | JoinKind::Full) {
             left = self.mark_presence(left, &mut scope)?;
         }
         if matches!(join.kind, JoinKind::Left | JoinKind::Full) {
             right = self.mark_presence(right, &mut right_scope)?;
         }
+
         let mut plan = Plan::new(Step::Join(join.kind), vec![left, right], Vec::new());
         let names = match &join.condition {
             JoinCondition::On(condition) => {
@@ -262,6 +271,7 @@ impl<'a> Binder<'a> {
                     "column name \"{name}\" appears more than once in USING clause"
                 );
             }
+
             let mut pair = Vec::new();
             for (side, word) in sides.iter_mut().zip(["left", "right"]) {
                 let Some(attribute) = find_column(&side.columns, name)? else {
@@ -274,6 +284,7 @@ impl<'a> Binder<'a> {
                 side.columns
                     .retain(|attribute| attribute.column.name != *name);
             }
+
             let mut values = pair.clone();
             let (common, modifier) = self.unify(values.iter_mut().collect(), "JOIN/USING")?;
             plan.exprs.push(self.operator("=", pair)?);
@@ -284,6 +295,7 @@ impl<'a> Binder<'a> {
                 },
                 _ => values.remove((kind == JoinKind::Right).into()),
             };
+
             let mut attribute = self.new_attribute(column_of(name, &value))?;
             if let Some(slot) = value.slot() {
                 attribute.slot = slot;
@@ -293,6 +305,7 @@ impl<'a> Binder<'a> {
             }
             scope.columns.push(attribute);
         }
+
         sides.into_iter().try_for_each(|side| scope.extend(side))?;
         Ok((
             if computed.is_empty() {

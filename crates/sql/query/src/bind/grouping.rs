@@ -41,6 +41,7 @@ impl Binder<'_> {
         {
             return Ok(plan);
         }
+
         require_comparable(&keys)?;
         let mut distinct = Outputs::default();
         let mut numbers = Vec::new();
@@ -49,6 +50,7 @@ impl Binder<'_> {
             forbid_windows(&key, "GROUP BY")?;
             numbers.push(intern(&mut distinct.exprs, key));
         }
+
         // A column keeps its slot, where subqueries expect it.
         for key in &distinct.exprs {
             distinct.slots.push(
@@ -57,11 +59,13 @@ impl Binder<'_> {
                     .map_or_else(|| self.new_slot(), Ok)?,
             );
         }
+
         let mut sets: Vec<Vec<usize>> = sets
             .iter()
             .map(|set| set.iter().map(|key| numbers[*key]).collect())
             .collect();
         sets.resize(sets.len().max(1), Vec::new());
+
         let mut grouping = Grouping {
             keys: distinct,
             sets,
@@ -70,6 +74,7 @@ impl Binder<'_> {
         for expr in targets.iter_mut().chain(&mut having) {
             self.read_groups(expr, &mut grouping)?;
         }
+
         let Grouping {
             keys: Outputs {
                 mut exprs,
@@ -78,6 +83,7 @@ impl Binder<'_> {
             sets,
             mut aggregates,
         } = grouping;
+
         let plan = self.add_expansions(plan, &mut exprs)?;
         let key_count = exprs.len();
         exprs.append(&mut aggregates.exprs);
@@ -94,6 +100,7 @@ impl Binder<'_> {
             expr.replace(Op::Column(grouping.keys.slots[number]));
             return Ok(());
         }
+
         match expr.op {
             Op::Grouping => {
                 for operand in &mut expr.operands {
@@ -127,6 +134,7 @@ impl Binder<'_> {
                 .all(|set| set.iter().any(|key| keys.slots[*key] == *slot))
         };
         let owner = self.scope().owner(slot);
+
         if !owner.is_some_and(|(table, _)| {
             !table.primary_key.is_empty() && table.primary_key.iter().all(is_grouped)
         }) {
@@ -141,6 +149,7 @@ impl Binder<'_> {
                 .unwrap_or_default();
             fail!(GROUPING_ERROR @ column.at, "column{name} must appear in the GROUP BY clause or be used in an aggregate function");
         }
+
         sets.iter_mut().for_each(|set| set.push(keys.slots.len()));
         keys.exprs.push(column.clone());
         keys.slots.push(slot);
@@ -174,6 +183,7 @@ impl Binder<'_> {
                     .iter()
                     .all(|operand| operand.find(&Expr::returns_rows).is_none())
         };
+
         for _ in 0..=MAX_LEVELS {
             let mut calls = Outputs::default();
             self.move_all(exprs, &is_innermost, &mut calls)?;
@@ -182,6 +192,7 @@ impl Binder<'_> {
             }
             plan = plan.then(Step::Expand, calls.exprs).writing(calls.slots);
         }
+
         fail!(
             STATEMENT_TOO_COMPLEX,
             "set-returning functions are nested more than {MAX_LEVELS} levels deep"

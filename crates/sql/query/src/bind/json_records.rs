@@ -19,10 +19,12 @@ impl<'a> Binder<'a> {
         let Some(function) = function else {
             fail!(FEATURE_NOT_SUPPORTED @ alias.at, "a column definition list is only supported for json[b]_to_record[set]")
         };
+
         let arguments = self.expressions(&node.operands)?;
         let call = self.resolve(&function.name, std::slice::from_ref(&function), arguments)?;
         check_in_from(&call)?;
         self.count_expressions(3 * alias.columns.len())?;
+
         let slot = self.new_slot()?;
         let field = json_records::field();
         let mut names = BTreeSet::new();
@@ -35,12 +37,14 @@ impl<'a> Binder<'a> {
                     "column name \"{name}\" specified more than once"
                 );
             }
+
             if matches!(kind.category(), 'P' | 'X') || !cast::exists(Type::Text, kind) {
                 fail!(
                     FEATURE_NOT_SUPPORTED,
                     "column \"{name}\" cannot have the type {kind}"
                 );
             }
+
             let operands = vec![
                 call.stand_in(Op::Column(slot)),
                 Expr::constant(Value::text(name), Type::Text),
@@ -52,6 +56,7 @@ impl<'a> Binder<'a> {
             columns.push(column_of(name, &value));
             values.push(value);
         }
+
         let columns = self.new_attributes(columns)?;
         let objects = Plan::default()
             .then(Step::Expand, vec![call])

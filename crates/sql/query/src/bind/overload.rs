@@ -42,6 +42,7 @@ impl Binder<'_> {
             Pattern::Array if given.element() == Some(element) => Ok(given),
             Pattern::Array => array_of(element),
         };
+
         for (index, argument) in arguments.iter_mut().enumerate() {
             self.coerce(argument, concrete(function.parameter(index), kinds[index])?)?;
         }
@@ -49,6 +50,7 @@ impl Binder<'_> {
         for (name, pattern) in &function.results {
             columns.push(Column::new(name, concrete(*pattern, Type::Unknown)?));
         }
+
         let records = arguments
             .iter()
             .filter(|argument| has_records(argument.kind));
@@ -56,6 +58,7 @@ impl Binder<'_> {
         if SEARCHES.contains(&name) {
             require_similar(record)?;
         }
+
         let (kind, modifier) = match columns.as_slice() {
             [only] if element == Type::Record && has_records(only.kind) => (only.kind, record),
             [only] => (only.kind, -1),
@@ -103,6 +106,7 @@ fn element_type(function: &Function, kinds: &[Type]) -> Option<Type> {
             _ => {}
         }
     }
+
     common_type(&elements, "")
         .ok()
         .filter(|element| !(has_array && element.is_array()))
@@ -124,6 +128,7 @@ fn choose<'f>(
             Type::Void
         }
     };
+
     let count = |function: &Function, test: &dyn Fn(Type, Type) -> bool| {
         (0..kinds.len())
             .filter(|index| test(kinds[*index], declared(function, *index)))
@@ -140,6 +145,7 @@ fn choose<'f>(
             (count(function, &|_, wanted| Some(wanted) == only_known) == kinds.len()).into()
         });
     }
+
     keep_best(&mut candidates, &|function| {
         count(function, &|given, wanted| given == wanted)
     });
@@ -148,6 +154,7 @@ fn choose<'f>(
             given == wanted || (wanted.is_preferred() && wanted.category() == given.category())
         })
     });
+
     // A literal prefers strings. Otherwise all candidates must agree on its category.
     for index in (0..kinds.len()).filter(|index| kinds[*index] == Type::Unknown) {
         keep_best(&mut candidates, &|function| {
@@ -163,6 +170,7 @@ fn choose<'f>(
             declared(function, index).is_preferred().into()
         });
     }
+
     if let Some(kind) = only_known {
         keep_best(&mut candidates, &|function| {
             element_type(function, &vec![kind; kinds.len()])
@@ -170,6 +178,7 @@ fn choose<'f>(
                 .into()
         });
     }
+
     match candidates[..] {
         [] => Err(undefined(name, kinds)),
         [only] => Ok(only),

@@ -20,6 +20,7 @@ impl<'a> Binder<'a> {
         let common_tables = self.common_tables.len();
         let windows = std::mem::take(&mut self.windows);
         self.with(&query.with)?;
+
         let relation = match &query.body {
             Body::Select(select) => self.select(select, query),
             Body::Values(rows) => self
@@ -52,6 +53,7 @@ impl<'a> Binder<'a> {
                 values.push(self.scalar(node, "VALUES")?);
             }
         }
+
         for index in 0..width {
             let (kind, modifier) = self.unify(
                 values.iter_mut().skip(index).step_by(width).collect(),
@@ -62,6 +64,7 @@ impl<'a> Binder<'a> {
                 ..Column::new(&format!("column{}", index + 1), kind)
             })?);
         }
+
         Ok(Relation {
             plan: Plan::new(Step::Values, Vec::new(), values).writing(slots(&columns)),
             columns,
@@ -94,6 +97,7 @@ impl<'a> Binder<'a> {
         if operator != SetOperator::Union || !keeps_duplicates {
             require_comparable(&keys)?;
         }
+
         let distinct = |plan: Plan| {
             if keeps_duplicates {
                 plan
@@ -101,6 +105,7 @@ impl<'a> Binder<'a> {
                 plan.then(Step::Distinct, references(&columns))
             }
         };
+
         let plan = match operator {
             SetOperator::Union => distinct(Plan::new(step, vec![left, right], Vec::new())),
             _ => Plan::new(step, vec![distinct(left), right], keys),
@@ -120,6 +125,7 @@ impl<'a> Binder<'a> {
                 "each {word} query must have the same number of columns"
             );
         }
+
         let value = |attribute: &Attribute| {
             attribute
                 .target
@@ -127,6 +133,7 @@ impl<'a> Binder<'a> {
                 .cloned()
                 .unwrap_or_else(|| attribute.reference())
         };
+
         let [mut first, mut second] =
             [&left, &right].map(|side| side.columns.iter().map(value).collect::<Vec<_>>());
         let mut columns = Vec::new();
@@ -137,6 +144,7 @@ impl<'a> Binder<'a> {
                 ..Column::new(&attribute.column.name, kind)
             })?);
         }
+
         Ok((
             [(left.plan, first), (right.plan, second)]
                 .map(|(plan, values)| plan.then(Step::Project, values).writing(slots(&columns))),
@@ -157,10 +165,12 @@ impl<'a> Binder<'a> {
             variables: Vec::new(),
             columns,
         });
+
         let order = self.order_by(query, &mut targets)?;
         if let Some(extra) = targets.exprs.get(targets.names.len()) {
             fail!(FEATURE_NOT_SUPPORTED @ extra.at, "this ORDER BY can use only the names and numbers of result columns");
         }
+
         let plan = self.limit(targets.sort(plan, &order), query, targets.pick(&order))?;
         Ok(Relation {
             plan,

@@ -47,6 +47,7 @@ impl Binder<'_> {
             else {
                 continue;
             };
+
             if !left
                 .iter()
                 .map(|field| field.kind)
@@ -54,6 +55,7 @@ impl Binder<'_> {
             {
                 return true;
             }
+
             for (left, right) in left.iter().zip(right) {
                 if has_records(left.kind) && seen.insert([left.modifier, right.modifier]) {
                     pending.push([left.modifier, right.modifier]);

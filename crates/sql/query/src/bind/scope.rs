@@ -62,6 +62,7 @@ impl Scope {
                 );
             }
         }
+
         self.variables.append(&mut other.variables);
         self.columns.append(&mut other.columns);
         Ok(())
@@ -143,11 +144,13 @@ impl<'a> Binder<'a> {
                 error!(UNDEFINED_COLUMN, "column {} does not exist", path.join("."))
             });
         }
+
         for scope in self.scopes.iter().rev() {
             if let Some(attribute) = find_column(&scope.columns, name)? {
                 return Ok(attribute.reference());
             }
         }
+
         if let Ok(variable) = self.variable(path) {
             return if variable.is_scalar {
                 Ok(variable.columns[0].reference())
@@ -155,6 +158,7 @@ impl<'a> Binder<'a> {
                 self.whole_row(path)
             };
         }
+
         let error = error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist");
         Err(
             match self
@@ -244,6 +248,7 @@ impl<'a> Binder<'a> {
                     .collect(),
             ) as i32
         };
+
         let (names, operands) = fields
             .into_iter()
             .map(|(name, expr)| (std::sync::Arc::from(name), expr))

@@ -89,10 +89,12 @@ impl<'a> Binder<'a> {
         let (mut plan, scope) = self.from(&select.from)?;
         self.scopes.push(scope);
         self.windows = &select.windows;
+
         let mut targets = self.targets(select)?;
         if let Some(filter) = &select.filter {
             plan = plan.filtered(vec![self.condition(filter, "WHERE")?]);
         }
+
         let having = self.having(select)?;
         let order = self.order_by(query, &mut targets)?;
         let mut keys = Vec::<Expr>::new();
@@ -104,6 +106,7 @@ impl<'a> Binder<'a> {
                 self.target_or_expression(node, &targets, "GROUP BY")
             }?);
         }
+
         let repeats = |all: &[Expr], key: &Expr| all.iter().filter(|it| *it == key).count() > 1;
         if select.grouping_sets.len() > 1
             && let Some(key) = keys
@@ -112,6 +115,7 @@ impl<'a> Binder<'a> {
         {
             fail!(FEATURE_NOT_SUPPORTED @ key.at, "a key of grouping sets cannot be selected twice");
         }
+
         let distinct = self.distinct(select, &order, &mut targets)?;
         plan = self.group(
             plan,
@@ -121,6 +125,7 @@ impl<'a> Binder<'a> {
         )?;
         plan = self.add_windows(plan, &mut targets.exprs)?;
         plan = self.add_expansions(plan, &mut targets.exprs)?;
+
         let Relation { plan, columns } = self.project(plan, &mut targets, first_slot)?;
         let plan = match select.distinct.as_deref() {
             None => targets.sort(plan, &order),
@@ -214,6 +219,7 @@ impl<'a> Binder<'a> {
             let expr = self.target_or_expression(node, targets, "DISTINCT ON")?;
             intern(&mut keys, intern(&mut targets.exprs, expr));
         }
+
         if order
             .iter()
             .take(keys.len())
@@ -221,6 +227,7 @@ impl<'a> Binder<'a> {
         {
             fail!(INVALID_COLUMN_REFERENCE @ nodes[0].at, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions");
         }
+
         if nodes.is_empty() {
             if let Some(extra) = targets.exprs.get(targets.names.len()) {
                 fail!(INVALID_COLUMN_REFERENCE @ extra.at, "for SELECT DISTINCT, ORDER BY expressions must appear in select list");
@@ -228,6 +235,7 @@ impl<'a> Binder<'a> {
             require_comparable(&targets.exprs)?;
             keys.extend(0..targets.exprs.len());
         }
+
         if !order.is_empty()
             && order
                 .iter()
@@ -243,6 +251,7 @@ impl<'a> Binder<'a> {
                 forbid_rows(target, "a sorted query with DISTINCT ON")?;
             }
         }
+
         Ok(keys
             .into_iter()
             .map(|index| (index, Direction::default()))
@@ -269,6 +278,7 @@ impl<'a> Binder<'a> {
                     slot
                 }
             };
+
             if let Some(name) = targets.names.get(index) {
                 columns.push(Attribute {
                     column: Column {

@@ -29,6 +29,7 @@ fn inherit<'a>(
     let Some(index) = named.iter().position(|(known, _)| known == name) else {
         fail!(UNDEFINED_OBJECT @ window.at, "window \"{name}\" does not exist")
     };
+
     let (partition, order, base) = inherit(&named[index].1, &named[..index])?;
     let has_order = !window.order.is_empty();
     if !window.partition.is_empty()
@@ -37,6 +38,7 @@ fn inherit<'a>(
     {
         fail!(WINDOWING_ERROR @ window.at, "cannot override the clauses of window \"{name}\"");
     }
+
     Ok((
         partition,
         if has_order { &window.order } else { order },
@@ -52,10 +54,12 @@ impl<'a> Binder<'a> {
         let (mut keys, order) = self.sort_keys(order)?;
         let partition = self.expressions(partition)?;
         require_comparable(&partition)?;
+
         let frame = window.frame.unwrap_or(DEFAULT_FRAME);
         if frame.unit == FrameUnit::Groups && keys.is_empty() {
             fail!(WINDOWING_ERROR @ window.at, "GROUPS mode requires an ORDER BY clause");
         }
+
         let mut operands = vec![call, filter];
         for (offset, bound) in window.offsets.iter().zip(frame.bounds) {
             operands.push(match (offset, frame.unit, keys.as_mut_slice()) {
@@ -68,12 +72,14 @@ impl<'a> Binder<'a> {
                 (Some(offset), ..) => self.row_count(Some(offset), "ROWS")?,
             });
         }
+
         self.windows = named;
         operands.extend(partition.into_iter().chain(keys).map(without_padding));
         for operand in &operands {
             forbid_windows(operand, "window functions")?;
             forbid_rows(operand, "window functions")?;
         }
+
         let expr = operands[0].stand_in(Op::Window { frame, order });
         Ok(Expr { operands, ..expr })
     }
@@ -92,11 +98,13 @@ impl<'a> Binder<'a> {
                 fail!(FEATURE_NOT_SUPPORTED @ offset.at, "RANGE with an offset is not supported for column type {kind}")
             }
         };
+
         if !cast::is_implicit(offset.kind, offset_kind) {
             fail!(FEATURE_NOT_SUPPORTED @ offset.at, "RANGE is not supported for column type {} and offset type {}", key.kind, offset.kind);
         }
         self.coerce(key, key_kind)?;
         self.coerce(&mut offset, offset_kind)?;
+
         let operands = vec![self.copy(key)?, offset];
         self.operator(operator, operands)
     }

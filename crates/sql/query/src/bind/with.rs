@@ -50,6 +50,7 @@ impl<'a> Binder<'a> {
             {
                 fail!(DUPLICATE_ALIAS @ at, "WITH query name \"{name}\" specified more than once");
             }
+
             for later in tables[position..].iter().filter(|_| table.may_recurse) {
                 self.common_tables.push(Definition {
                     name: later.alias.name.clone(),
@@ -57,11 +58,13 @@ impl<'a> Binder<'a> {
                     content: Content::Unavailable,
                 });
             }
+
             let Relation { plan, mut columns } = self
                 .definition(table, depth)
                 .map_err(|error| error.at(at))?;
             self.common_tables.truncate(depth);
             rename(&mut columns, &table.alias)?;
+
             let may_inline = !table.is_materialized && !plan.is_volatile();
             let index = self.add_query(plan, slots(&columns), Usage::Unused);
             self.common_tables.push(Definition {
@@ -87,6 +90,7 @@ impl<'a> Binder<'a> {
         else {
             return self.query(query);
         };
+
         self.with(&query.with)?;
         let mut first = self.query(&sides[0])?;
         let slot = self.new_slot()?;
@@ -96,6 +100,7 @@ impl<'a> Binder<'a> {
             slot,
             is_read: false,
         };
+
         let second = self.query(&sides[1])?;
         if let Content::WorkTable { is_read: false, .. } =
             std::mem::replace(&mut self.common_tables[own].content, Content::Unavailable)
@@ -103,12 +108,14 @@ impl<'a> Binder<'a> {
             let union = self.combine(SetOperator::Union, *keeps_duplicates, [first, second])?;
             return self.sorted_result(union, query);
         }
+
         if !query.order.is_empty() || query.limit.is_some() || query.offset.is_some() {
             fail!(
                 FEATURE_NOT_SUPPORTED,
                 "ORDER BY, LIMIT and OFFSET in a recursive query are not implemented"
             );
         }
+
         check_recursive_term(&second.plan, slot)?;
         let (sides, columns) = self.align([first, second], "UNION")?;
         for (first, Attribute { column, .. }) in
@@ -124,6 +131,7 @@ impl<'a> Binder<'a> {
                 );
             }
         }
+
         let step = Step::Recursive {
             keeps_duplicates: *keeps_duplicates,
         };
@@ -141,6 +149,7 @@ impl<'a> Binder<'a> {
         else {
             return Ok(None);
         };
+
         let (step, exprs) = match &mut definition.content {
             Content::Unavailable | Content::WorkTable { is_read: true, .. } => {
                 fail!(
@@ -162,6 +171,7 @@ impl<'a> Binder<'a> {
                 (Step::CommonTable(*index), outer_references(&query.plan, 0))
             }
         };
+
         let columns = definition.columns.clone();
         let columns = self.new_attributes(columns)?;
         Ok(Some(Relation {
@@ -181,6 +191,7 @@ fn check_recursive_term(plan: &Plan, work_table: Slot) -> Result<()> {
         Step::Join(JoinKind::Left) | Step::Except => &plan.inputs[1..],
         _ => &[],
     };
+
     if forbidden
         .iter()
         .any(|input| input.outer_slots().contains(&work_table))
@@ -194,6 +205,7 @@ fn check_recursive_term(plan: &Plan, work_table: Slot) -> Result<()> {
             "a recursive reference must not appear within a subquery, an outer join, EXCEPT or an aggregation"
         );
     }
+
     plan.inputs
         .iter()
         .try_for_each(|input| check_recursive_term(input, work_table))

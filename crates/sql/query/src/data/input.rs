@@ -180,12 +180,14 @@ fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
         .strip_prefix('{')
         .and_then(|rest| rest.strip_suffix('}'))
         .map(str::trim_ascii_start);
+
     if inner.map_or(text.contains("]={"), |inner| inner.starts_with('{')) {
         fail!(
             FEATURE_NOT_SUPPORTED,
             "arrays with several dimensions or with bounds are not supported"
         );
     }
+
     let mut rest = inner.ok_or_else(malformed)?;
     let mut items = Vec::new();
     while !rest.is_empty() {
@@ -195,12 +197,14 @@ fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
                 "an array literal has more than {MAX_ELEMENTS} elements"
             );
         }
+
         if !items.is_empty() {
             rest = rest
                 .strip_prefix(',')
                 .ok_or_else(malformed)?
                 .trim_ascii_start();
         }
+
         let (item, length) = array_element(rest).ok_or_else(malformed)?;
         let is_null = rest[..length].trim_ascii().eq_ignore_ascii_case("null");
         items.push(if is_null {

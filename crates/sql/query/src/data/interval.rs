@@ -91,6 +91,7 @@ impl Interval {
         if micros.is_nan() {
             return Err(out_of_range("interval"));
         }
+
         Self::from_parts(
             [
                 months,
@@ -115,6 +116,7 @@ impl Interval {
                 - 1;
             instant = zone.to_instant(calendar::timestamp(days, time)?);
         }
+
         if self.days != 0 {
             instant = zone.to_instant(calendar::timestamp(
                 self.days.into(),
@@ -251,6 +253,7 @@ fn verbose_parts(text: &str, default_unit: &str) -> Option<[i128; 3]> {
                 word => sum.add(&amount, word),
             },
         }?;
+
         if rest.is_empty() {
             return Some(sum.parts.map(|part| part * sign));
         }
@@ -287,6 +290,7 @@ impl fmt::Display for Interval {
                 (space, plus) = (" ", if amount < 0 { "+" } else { "" });
             }
         }
+
         if self.micros != 0 || space.is_empty() {
             write!(
                 formatter,

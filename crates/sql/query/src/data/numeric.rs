@@ -23,6 +23,7 @@ pub(crate) fn parse(text: &str) -> Result<Decimal> {
     if trimmed.len() > 2 * MAX_DIGITS as usize {
         return Err(overflow());
     }
+
     match trimmed.parse::<Decimal>() {
         Ok(number) if number.scale().unsigned_abs() > MAX_DIGITS as u32 => Err(overflow()),
         Ok(number) if trimmed.is_ascii() => round(&number, number.scale().max(0), Rounding::HalfUp),
@@ -181,6 +182,7 @@ pub(crate) fn trim(number: &Decimal) -> Decimal {
             .with_scale((number.scale() - zeros as i32).max(0))
             .unwrap_or_else(|| number.clone());
     };
+
     let mut scale = number.scale();
     while scale > 0 && unscaled % 10 == 0 {
         (unscaled, scale) = (unscaled / 10, scale - 1);

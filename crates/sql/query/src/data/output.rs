@@ -65,6 +65,7 @@ fn write_array(items: &[Value], kind: Type, zone: &Zone, out: &mut String) {
         ["", " ", ""]
     };
     out.push_str(open);
+
     for (index, item) in items.iter().enumerate() {
         out.push_str(if index > 0 { separator } else { "" });
         let text = item.to_text(kind.element().unwrap_or(Type::Text), zone);
@@ -107,6 +108,7 @@ fn float(number: f64, kind: Type) -> String {
         format!("{number:e}")
     };
     let mut places = 0;
+
     while places < 17 && number.abs() >= 1e7 && is_halfway(&scientific, is_single) {
         places += 1;
         let longer = format!("{number:.places$e}");
@@ -114,6 +116,7 @@ fn float(number: f64, kind: Type) -> String {
             scientific = longer;
         }
     }
+
     let (mantissa, exponent) = scientific
         .split_once('e')
         .expect("the format has an exponent");
@@ -122,6 +125,7 @@ fn float(number: f64, kind: Type) -> String {
         .split_once('.')
         .map_or(0, |(_, fraction)| fraction.len());
     let is_plain = (-4..if is_single { 6 } else { 15 }).contains(&exponent);
+
     // Of two texts that are equally near, PostgreSQL takes the even one. Rust does so only with a precision.
     let even = if is_plain {
         format!("{number:.*}", (places as i32 - exponent).max(0) as usize)
@@ -129,6 +133,7 @@ fn float(number: f64, kind: Type) -> String {
         format!("{number:.places$e}")
     };
     let is_same = read_float(&even, is_single) == Some(number);
+
     match even.split_once('e') {
         Some((digits, _)) => format!("{}e{exponent:+03}", if is_same { digits } else { mantissa }),
         None if is_same => even,

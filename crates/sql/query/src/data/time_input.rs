@@ -16,6 +16,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
         ("-infinity", i32::MIN),
         ("epoch", 0),
     ];
+
     if let Some(&(_, days)) = special
         .iter()
         .find(|(word, _)| *word == lower && kind != Type::Time)
@@ -26,6 +27,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
             Value::Timestamp(calendar::midnight(days.into())?)
         });
     }
+
     let invalid = || {
         error!(
             INVALID_DATETIME_FORMAT,
@@ -33,12 +35,14 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
         )
     };
     let fields = Fields::read(&lower).ok_or_else(invalid)?;
+
     let Some(time) = fields.time_of_day() else {
         fail!(
             DATETIME_FIELD_OVERFLOW,
             "date/time field value out of range: \"{text}\""
         )
     };
+
     let zone = match (fields.offset, fields.zone) {
         (Some(offset), _) if offset.abs() >= 16 * HOUR => {
             fail!(
@@ -51,6 +55,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
             .map_err(|error| if name.contains('/') { error } else { invalid() })?,
         _ => zone.clone(),
     };
+
     if kind == Type::Time {
         return fields.time.map(|_| Value::Time(time)).ok_or_else(invalid);
     }
@@ -61,6 +66,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
             "date/time field value out of range: \"{text}\""
         );
     }
+
     let days = Date {
         year: if fields.is_bc {
             1 - date.year
@@ -70,6 +76,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
         ..date
     }
     .to_days()?;
+
     match kind {
         Type::Date => calendar::date(days),
         Type::Timestamp => calendar::timestamp(days, time).map(Value::Timestamp),
@@ -167,6 +174,7 @@ impl<'a> Fields<'a> {
             (&[day, year], Some(month)) => (year, month, day),
             _ => return None,
         };
+
         let year = if year.len() > 2 || self.is_bc {
             number(year)?
         } else {
@@ -203,6 +211,7 @@ fn clock(text: &str) -> Option<[i64; 3]> {
         (None, length @ 3..=4) => (&text[..length - 2], &text[length - 2..], "0"),
         (None, _) => (&text[..2], &text[2..4], &text[4..]),
     };
+
     let micros = (seconds.parse::<f64>().ok()?.min(100.0) * 1e6).round_ties_even() as i64;
     Some([
         hours.parse::<u16>().ok()?.into(),

@@ -39,6 +39,7 @@ impl Groups {
         } else {
             self.keys.insert(key)?
         };
+
         if is_new {
             self.memory
                 .grow(self.accumulators.len() * size_of::<State>())?;
@@ -62,6 +63,7 @@ impl Execution {
         for set in sets {
             all.push(self.groups(set, keys, aggregates)?);
         }
+
         let mut input = self.open(&plan.inputs[0], None)?;
         let mut key = Vec::new();
         let mut arguments = Vec::new();
@@ -81,6 +83,7 @@ impl Execution {
                 }
             }
         }
+
         for groups in &mut all {
             self.accumulate_deferred(aggregates, groups)?;
         }
@@ -108,6 +111,7 @@ impl Execution {
         let mut has_key = vec![false; keys.len()];
         memory.grow(aggregates.len() * size_of::<Accumulator>())?;
         set.iter().for_each(|key| has_key[*key] = true);
+
         let accumulator = |aggregate: &Expr| Accumulator {
             states: Vec::new(),
             seen: KeyTable::new(
@@ -119,6 +123,7 @@ impl Execution {
             ),
             deferred: RowBuffer::new(self.reservation()),
         };
+
         let mut groups = Groups {
             has_key,
             keys: KeyTable::new(keys, self.reservation()),
@@ -144,17 +149,20 @@ impl Execution {
         else {
             return Ok(0);
         };
+
         if !matches!(filter.op, Op::Constant(Value::Bool(true)))
             && !self.evaluate(filter)?.is_true()
         {
             return Ok(0);
         }
+
         if !*is_distinct
             && sort_keys.is_empty()
             && let Some(arguments) = self.stored_list(&call.operands)
         {
             return accumulator.states[group].add(&self.call(call, arguments));
         }
+
         self.evaluate_into(&call.operands, arguments)?;
         if *is_distinct || !sort_keys.is_empty() {
             arguments.push(Value::Int(group as i64));
@@ -179,6 +187,7 @@ impl Execution {
                 &mut accumulator.deferred,
                 RowBuffer::new(self.reservation()),
             );
+
             for position in self.sorted_positions(&rows, order)? {
                 self.session.step()?;
                 let (group, arguments) = rows.row(position)[order.len()..]

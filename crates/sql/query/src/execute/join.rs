@@ -65,10 +65,12 @@ impl Execution {
                         return Ok(true);
                     }
                 }
+
                 if is_new_row && kind == JoinKind::Full {
                     run.write_nulls(&right.live);
                     return Ok(true);
                 }
+
                 is_new_row = next_left(run)?;
                 if is_new_row {
                     candidate = run.first_match(right, &index)?;
@@ -76,6 +78,7 @@ impl Execution {
                     left = None;
                 }
             }
+
             let Some(row) = remaining.find(|row| !is_matched[*row]) else {
                 return Ok(false);
             };
@@ -132,6 +135,7 @@ impl Execution {
             ends: Vec::new(),
             next: Vec::new(),
         };
+
         let mut input = self.open(&plan.inputs[0], None)?;
         let mut key = Vec::new();
         while input(self)? {

@@ -45,12 +45,14 @@ impl Memory {
             )
             .with_hint(format!("Select fewer rows or columns, or raise {setting}.")));
         }
+
         if bytes > MAX_VALUE_BYTES {
             return Err(error!(
                 PROGRAM_LIMIT_EXCEEDED,
                 "a value has more than {MAX_VALUE_BYTES} bytes"
             ));
         }
+
         if total.abs_diff(self.reported.load(Relaxed)) >= REPORTED_CHANGE_BYTES {
             self.environment.reserve_memory(total)?;
             self.reported.store(total, Relaxed);

@@ -68,16 +68,19 @@ impl Execution {
                     has_row |= value.is_some();
                     run.slots[*slot] = value.into();
                 }
+
                 if has_row {
                     number += 1;
                     return run
                         .write(&plan.slots[running.len()..], &[Value::Int(number)])
                         .map(|()| true);
                 }
+
                 if !input(run)? {
                     return Ok(false);
                 }
                 (running, number) = (Vec::new(), 0);
+
                 let mut bytes = 0;
                 for call in &plan.exprs {
                     let arguments = run.evaluate_all(&call.operands)?;

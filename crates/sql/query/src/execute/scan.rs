@@ -57,6 +57,7 @@ fn bound(condition: &Expr) -> Option<Bound<'_>> {
         (Op::InSet, [column, set]) => (column, Comparison::Equal, set),
         _ => return None,
     };
+
     let is_known = matches!(value.op, Op::Constant(_) | Op::Parameter(_) | Op::Once(_));
     let slot = column
         .slot()
@@ -85,6 +86,7 @@ impl Execution {
                 return Ok(no_rows());
             }
         }
+
         let first = plan.slots.first().copied().unwrap_or(0);
         let mut constraints = Vec::new();
         for bound in bounds(&plan) {
@@ -96,6 +98,7 @@ impl Execution {
                 condition,
             });
         }
+
         let columns = plan.live.iter().map(|slot| slot - first).collect();
         let limit = limit.map(|limit| limit as u64);
         let mut scan = self.session.environment.scan(&ScanRequest {
@@ -124,6 +127,7 @@ impl Execution {
                 value => values.push(value),
             }
         }
+
         values.retain(|value| !value.is_null());
         values.cold_sort();
         values.dedup();

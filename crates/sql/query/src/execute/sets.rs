@@ -45,6 +45,7 @@ impl Execution {
                 (number, false) => counts[number] += 1,
             }
         }
+
         self.keep_rows(&Arc::clone(&plan), move |run| {
             run.evaluate_into(&plan.exprs, &mut key)?;
             let partner = keys

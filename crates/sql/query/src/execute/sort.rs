@@ -34,6 +34,7 @@ impl Execution {
                 worst = limit.checked_sub(1);
             }
         }
+
         let mut positions = self.sorted_positions(&rows, order)?.into_iter();
         Ok(Box::new(move |run| {
             let Some(position) = positions.next() else {
@@ -61,6 +62,7 @@ impl Execution {
                 if runs.len() <= width || !is_before(runs[width], runs[width - 1]) {
                     continue;
                 }
+
                 runs[..width].clone_into(&mut first_run);
                 let mut first = 0;
                 let mut second = width;

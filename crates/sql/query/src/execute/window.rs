@@ -39,6 +39,7 @@ impl Execution {
             .collect();
         let mut input = self.open(&plan.inputs[0], None)?;
         let mut rows = RowBuffer::new(self.reservation());
+
         while input(self)? {
             let mut row = self.evaluate_all(keys)?;
             for Expr { operands, .. } in &plan.exprs {
@@ -54,12 +55,14 @@ impl Execution {
             row.append(&mut self.read(&live));
             rows.push(&row)?;
         }
+
         let first_key = keys.len() - order.len();
         let positions = self.sorted_positions(
             &rows,
             &[&vec![Direction::default(); first_key][..], order].concat(),
         )?;
         let mut results = RowBuffer::new(self.reservation());
+
         for positions in positions
             .chunk_by(|left, right| rows.row(*left)[..first_key] == rows.row(*right)[..first_key])
         {
@@ -69,6 +72,7 @@ impl Execution {
                 &mut results,
             )?;
         }
+
         let slots = plan.slots.clone();
         let mut positions = positions.into_iter().enumerate();
         Ok(Box::new(move |run| {
@@ -104,6 +108,7 @@ impl Execution {
             });
             first_input += 3 + call.operands.len();
         }
+
         let mut row = Vec::new();
         for index in 0..partition.count() {
             self.session.step()?;
@@ -145,6 +150,7 @@ impl<'a> Pass<'a> {
         } else {
             (self.state, self.memory) = (State::default(), run.reservation());
         }
+
         for index in ranges.into_iter().flatten() {
             run.session.step()?;
             if self.partition.row(index)[self.first_input].is_true() {

@@ -56,6 +56,7 @@ impl State {
         if aggregate.skips_nulls && call.has_null() {
             return Ok(0);
         }
+
         let size = |value: &Value| {
             if value.is_null() {
                 0
@@ -63,10 +64,12 @@ impl State {
                 value.heap_bytes()
             }
         };
+
         let items = self.items.len();
         let bytes = size(&self.value);
         self.count += 1;
         (aggregate.transition)(self, call)?;
+
         let added = if self.items.len() > items {
             row_bytes(&self.items[items..])
         } else {

@@ -239,6 +239,7 @@ fn series(call: &Call<'_>) -> Result<Series> {
     if direction.is_eq() {
         fail!(INVALID_PARAMETER_VALUE, "step size cannot equal zero");
     }
+
     let next = move |previous: &Result<Value>| match previous.as_ref().ok()? {
         Value::Timestamp(micros) => Some(
             step.as_interval()

@@ -88,6 +88,7 @@ fn extract(call: &Call<'_>) -> Result<Value> {
             field,
         ),
     };
+
     let result = result.ok_or_else(|| unsupported(call))?;
     Ok(if is_exact {
         Value::numeric(result)
@@ -169,6 +170,7 @@ fn truncate(call: &Call<'_>, zone: &Zone) -> Result<Value> {
         value if is_infinite(value) => return Ok(value.clone()),
         _ => {}
     }
+
     let (days, time) = calendar::split(zone.to_local(call.int(1)));
     let days = match length {
         [0, 0, micros] => return Ok(Value::Timestamp(call.int(1).saturating_sub(time % micros))),
@@ -193,18 +195,21 @@ fn bin(call: &Call<'_>) -> Result<Value> {
     if is_infinite(&call[1]) {
         return Ok(call[1].clone());
     }
+
     if stride.months != 0 {
         fail!(
             FEATURE_NOT_SUPPORTED,
             "timestamps cannot be binned into intervals containing months or years"
         );
     }
+
     if stride.span() <= 0 || is_infinite(&call[2]) {
         fail!(
             DATETIME_FIELD_OVERFLOW,
             "the stride must be greater than zero, and the origin finite"
         );
     }
+
     let [time, origin] = [1, 2].map(|index| i128::from(call.int(index)));
     calendar::timestamp(
         0,

@@ -184,6 +184,7 @@ fn strip_nulls(call: &Call<'_>, text: &str) -> Result<String> {
         _ => return Ok(text.to_owned()),
     };
     let mut parts = Vec::new();
+
     for (key, value) in members(text)?
         .into_iter()
         .filter(|(_, value)| !is_object || *value != "null")
@@ -216,6 +217,7 @@ pub(super) fn each(
             type_name(&call[0])
         );
     }
+
     let Value::Jsonb(json) = &call[0] else {
         return call.session.collect(
             &mut members(call.text(0))?
@@ -223,6 +225,7 @@ pub(super) fn each(
                 .map(|(key, text)| row(key, Value::text(text))),
         );
     };
+
     let members = json
         .items()
         .iter()
@@ -326,6 +329,7 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
             "argument list must have even number of elements"
         );
     }
+
     for (index, key) in call.iter().enumerate().step_by(2) {
         if matches!(
             key,
@@ -338,6 +342,7 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
             );
         }
     }
+
     if call.expr.kind == Type::Jsonb {
         let entry = |(pair, [key, value]): (usize, &[Json; 2])| match key {
             Json::String(name) => (name.clone(), value.clone()),
@@ -353,6 +358,7 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
             .collect();
         return checked_document(call, Json::object(entries));
     }
+
     let entry = |index| {
         let key = argument(call, index);
         format!(

@@ -71,6 +71,7 @@ fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
             entries.push(entry.clone());
         }
     }
+
     let model = if left.is_struct() { left } else { right };
     Ok(model.with_entries(entries))
 }
@@ -125,6 +126,7 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
     let Value::Text(key) = key else {
         fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null")
     };
+
     Ok(match json {
         Json::Object { entries, .. } => {
             let mut entries = entries.to_vec();
@@ -180,6 +182,7 @@ fn pretty(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
         .entries()
         .iter()
         .map(|(key, value)| (quote(key) + ": ", value));
+
     for (index, (label, value)) in json
         .items()
         .iter()

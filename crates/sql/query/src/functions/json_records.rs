@@ -56,6 +56,7 @@ fn convert(call: &Call<'_>, document: Value, kind: Type) -> Result<Value> {
                 "array",
                 |_, item| Ok(item),
             )?;
+
             if array
                 .items()
                 .first()
@@ -66,6 +67,7 @@ fn convert(call: &Call<'_>, document: Value, kind: Type) -> Result<Value> {
                     "arrays with several dimensions are not supported"
                 );
             }
+
             call.session.collect(
                 &mut array
                     .items()

@@ -63,6 +63,7 @@ fn square_root(call: &Call<'_>) -> Result<Value> {
             "cannot take square root of a negative number"
         );
     }
+
     let Value::Numeric(number) = &call[0] else {
         return Ok(call.float(0).sqrt().into());
     };
@@ -124,16 +125,19 @@ fn power(call: &Call<'_>) -> Result<Value> {
             "zero raised to a negative power is undefined"
         );
     }
+
     if sign(&call[0]) < 0 && (whole.is_none() || call.float(1).fract().abs() > 0.0) {
         fail!(
             INVALID_ARGUMENT_FOR_POWER,
             "a negative number raised to a non-integer power yields a complex result"
         );
     }
+
     let [Value::Numeric(base), Value::Numeric(exponent)] = call.arguments else {
         return inexact(call, call.float(0).powf(call.float(1)), false);
     };
     call.session.steps(SERIES_STEPS)?;
+
     let small = whole
         .as_ref()
         .and_then(|whole| i32::try_from(whole.unscaled_i128()?).ok());
@@ -154,6 +158,7 @@ fn power(call: &Call<'_>) -> Result<Value> {
         return numeric::divide_to(dividend, divisor, result_scale(0, base.scale()), HalfUp)
             .map(Value::numeric);
     }
+
     if base.is_zero() {
         return Ok(Value::numeric(Decimal::new(0, whole_scale.unwrap_or(16))));
     }
@@ -166,6 +171,7 @@ fn power(call: &Call<'_>) -> Result<Value> {
             exponent,
         )
     };
+
     let digits = digits_of_exp(product(0)?.to_f64())?;
     let scale = whole_scale.unwrap_or(result_scale(digits, base.scale().max(exponent.scale())));
     let result = exp(&product(scale + digits.max(0))?, scale)?;
@@ -211,6 +217,7 @@ fn exp(number: &Decimal, scale: i32) -> Result<Decimal> {
     if digits < -scale - 1 {
         return Ok(Decimal::new(0, scale));
     }
+
     let working = scale + digits.max(0) + GUARD_DIGITS;
     let (number, one) = fixed_point(number, working)?;
     let mut sum = one.clone();
@@ -221,6 +228,7 @@ fn exp(number: &Decimal, scale: i32) -> Result<Decimal> {
         term = &term * &number / &one / (index << HALVINGS);
         sum += &term;
     }
+
     for _ in 0..HALVINGS {
         sum = &sum * &sum / &one;
     }

@@ -348,6 +348,7 @@ fn width_bucket(call: &Call<'_>) -> Result<Value> {
             "width_bucket needs a positive count and two different finite bounds"
         );
     }
+
     let before = if call[0].cmp(&call[1]) == direction {
         -1
     } else if call[0].cmp(&call[2]) != direction {

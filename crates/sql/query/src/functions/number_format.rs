@@ -30,6 +30,7 @@ fn to_char(call: &Call<'_>) -> Result<Value> {
     let body = template.trim_matches(['$', '%', ' ']);
     let (whole, fraction) = body.split_once('.').unwrap_or((body, ""));
     let only = |text: &str, allowed: &str| text.chars().all(|next| allowed.contains(next));
+
     if template.len() > MAX_TEMPLATE_BYTES
         || !only(whole, "09,")
         || !only(fraction, "09")
@@ -42,6 +43,7 @@ fn to_char(call: &Call<'_>) -> Result<Value> {
             call.text(1)
         );
     }
+
     let number = match &call[0] {
         Value::Float(number) => {
             if number.abs() >= 1e14 && !fraction.is_empty() {
@@ -59,6 +61,7 @@ fn to_char(call: &Call<'_>) -> Result<Value> {
         value => numeric::round(&value.as_decimal(), fraction.len() as i32, Rounding::HalfUp)?
             .to_plain_string(),
     };
+
     let (text, width) = fill(&number, [whole, fraction], is_padded);
     Ok(template
         .replacen(body, &format!("{text:>width$}"), 1)
@@ -75,6 +78,7 @@ fn fill(number: &str, [whole, fraction]: [&str; 2], is_padded: bool) -> (String,
     } else {
         0
     };
+
     if digits.len() > whole.replace(',', "").len() {
         return (
             [sign, whole, point, &fraction[..decimals.len()]]
@@ -83,12 +87,14 @@ fn fill(number: &str, [whole, fraction]: [&str; 2], is_padded: bool) -> (String,
             width,
         );
     }
+
     if !is_padded {
         decimals = &decimals[..decimals
             .trim_end_matches('0')
             .len()
             .max(fraction[..decimals.len()].trim_end_matches('9').len())];
     }
+
     let mut digits = if digits == "0" && !decimals.is_empty() {
         ""
     } else {
@@ -96,6 +102,7 @@ fn fill(number: &str, [whole, fraction]: [&str; 2], is_padded: bool) -> (String,
     }
     .chars();
     let mut text = [point, decimals].concat();
+
     for (index, place) in whole.char_indices().rev() {
         if !digits.as_str().is_empty() || whole[..=index].contains('0') {
             text.insert(

@@ -113,6 +113,7 @@ fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<bool> {
             Some('\\') => text.next() == pattern.next(),
             wanted => text.next() == wanted || wanted == Some('_'),
         };
+
         if !is_match {
             let Some((start, rest)) = &mut retry else {
                 return Ok(false);
@@ -140,6 +141,7 @@ fn with_backslash(call: &Call<'_>, convert: &mut dyn FnMut(char, &mut String)) -
             "the escape string \"{escape}\" has more than one character"
         );
     }
+
     while let Some(next) = characters.next() {
         match next {
             _ if escape.starts_with(next) => {
@@ -198,6 +200,7 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
         ("[:upper:]", r"\p{Uppercase}"),
         ("[:lower:]", r"\p{Lowercase}"),
     ];
+
     let mut out = "(?s)".to_owned();
     let mut rest = pattern;
     let mut is_in_class = false;
@@ -215,6 +218,7 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
             ),
         });
     }
+
     let is_by_line = flags.rfind(['n', 'm']) > flags.rfind('s');
     while let Some(next) = rest.chars().next() {
         if let Some((theirs, ours)) = SPELLINGS
@@ -225,6 +229,7 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
             rest = &rest[theirs.len()..];
             continue;
         }
+
         let mut length = next.len_utf8();
         match (next, is_in_class) {
             ('\\', _) => length = rest.ceil_char_boundary(2),
@@ -248,6 +253,7 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
             (']', true) => is_in_class = false,
             _ => {}
         }
+
         out.push_str(&rest[..length]);
         rest = &rest[length..];
     }
@@ -264,11 +270,13 @@ fn regex(call: &Call<'_>, flags: &str) -> Result<Arc<Regex>> {
     {
         return Ok(Arc::clone(regex));
     }
+
     if pattern.len() + flags.len() > MAX_PATTERN_BYTES {
         return Err(invalid(&format_args!(
             "it has more than {MAX_PATTERN_BYTES} bytes"
         )));
     }
+
     call.session.environment.check_interrupt()?;
     let regex = Arc::new(
         RegexBuilder::new(&translate(pattern, flags)?)

@@ -57,6 +57,7 @@ fn parse_ident(call: &Call<'_>) -> Result<Value> {
             call.text(0)
         );
     }
+
     Ok(Value::array(
         tokens
             .iter()
@@ -82,6 +83,7 @@ fn format(call: &Call<'_>) -> Result<Value> {
         if letter != Some('%') {
             index = position.parse().unwrap_or(index + 1);
         }
+
         let text = match (letter, call.get(index).filter(|_| index > 0)) {
             (Some('%'), _) => "%".to_owned(),
             (_, None) => fail!(INVALID_PARAMETER_VALUE, "too few arguments for format()"),
@@ -100,6 +102,7 @@ fn format(call: &Call<'_>) -> Result<Value> {
                 "unrecognized format() type specifier \"{after:.1}\""
             ),
         };
+
         let spaces = width
             .trim_start_matches('-')
             .parse()

@@ -96,6 +96,7 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
     let dx = x * count - (state.items[0].as_float() + x);
     let dy = y * count - (state.items[1].as_float() + y);
     let pairs = (count * (count - 1.0)).max(1.0);
+
     // PostgreSQL divides for one variable and multiplies for two, which rounds differently.
     let share = |product: f64| {
         if call.len() == 1 {
@@ -104,6 +105,7 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
             product * pairs.recip()
         }
     };
+
     let [x_is_infinite, y_is_infinite] = [(0, x), (1, y)]
         .map(|(index, new)| new.is_infinite() || state.items[index].as_float().is_infinite());
     let terms = [
@@ -113,6 +115,7 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
         (share(dy * dy), y_is_infinite),
         (share(dx * dy), x_is_infinite || y_is_infinite),
     ];
+
     for (index, (term, may_be_infinite)) in terms.into_iter().enumerate() {
         let sum = cast::float(
             state.items[index].as_float() + term,

@@ -49,6 +49,7 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
             });
             parameters.push(pattern);
         }
+
         let program = compile(&call, &Scope::new(&columns, functions)).ok()?;
         Some(Function {
             name: name.to_owned(),
@@ -74,6 +75,7 @@ pub(super) fn run(program: &Program, call: &Call<'_>) -> Result<Value> {
     let row: Vec<_> = (0..call.len())
         .map(|index| call[index].to_sql(call.kind(index), call.zone()))
         .collect();
+
     // One call of a user's function can take long.
     call.session.environment.check_interrupt()?;
     let mut scratch = call.session.scratch.borrow_mut();
@@ -86,6 +88,7 @@ pub(super) fn run(program: &Program, call: &Call<'_>) -> Result<Value> {
             entry.cause
         );
     }
+
     Ok(program
         .kind
         .as_ref()

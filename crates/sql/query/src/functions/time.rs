@@ -219,6 +219,7 @@ fn overlaps(call: &Call<'_>) -> Result<Value> {
             (end, start)
         })
     };
+
     let left = period(0)?;
     let right = period(2)?;
     let (first, second) = if left <= right {
@@ -328,10 +329,12 @@ fn make_timestamp(call: &Call<'_>, default_zone: &Zone) -> Result<Value> {
             call.text(6)
         );
     }
+
     if call.text(6).starts_with(['+', '-']) {
         // As in a literal, and unlike in `AT TIME ZONE`, a positive offset is east of UTC.
         return Ok(Value::Timestamp(zone(&call[6])?.to_local(local)));
     }
+
     Ok(Value::Timestamp(
         call.get(6)
             .map(zone)

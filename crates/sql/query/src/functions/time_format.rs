@@ -41,6 +41,7 @@ fn items(mut rest: &str) -> Result<Vec<Item<'_>>> {
             "a template with a backslash or more than {MAX_TEMPLATE_BYTES} bytes is not supported"
         );
     }
+
     let mut items = Vec::new();
     while !rest.is_empty() {
         let mut item = Item {
@@ -48,6 +49,7 @@ fn items(mut rest: &str) -> Result<Vec<Item<'_>>> {
             ..Item::default()
         };
         rest = &rest[if item.is_padded { 0 } else { 2 }..];
+
         let is_next = |keyword: &&str| {
             rest.get(..keyword.len()).is_some_and(|text| {
                 text.eq_ignore_ascii_case(keyword)
@@ -56,6 +58,7 @@ fn items(mut rest: &str) -> Result<Vec<Item<'_>>> {
                         || matches!(text, "Month" | "Mon" | "Day" | "Dy"))
             })
         };
+
         if let Some(keyword) = KEYWORDS.split(' ').find(is_next) {
             (item.keyword, (item.text, rest)) = (keyword, rest.split_at(keyword.len()));
             (item.suffix, rest) = rest.split_at(if matches!(rest.get(..2), Some("TH" | "th")) {
@@ -124,6 +127,7 @@ fn write(call: &Call<'_>) -> Result<Value> {
             }
         }
     };
+
     let mut out = String::new();
     for item in items(call.text(1))? {
         out += &moment
@@ -170,6 +174,7 @@ impl Moment {
                 length,
             )
         };
+
         let (number, width) = match item.keyword {
             "YYYY" | "YYY" | "YY" | "Y" => year(field("year").map_or(self.date.year, i64::abs)),
             "IYYY" | "IYY" | "IY" | "I" => year(field("isoyear")?.abs()),
@@ -207,6 +212,7 @@ impl Moment {
                 });
             }
         };
+
         let suffix = match (number.abs() / 10 % 10, number.abs() % 10) {
             _ if item.suffix.is_empty() => "",
             (1, _) | (_, 0 | 4..) => "th",
@@ -235,6 +241,7 @@ impl Moment {
                 )
             })
             .unzip();
+
         let word = match item.keyword {
             "" => return Some(item.text.to_owned()),
             "MONTH" => month?,
@@ -251,6 +258,7 @@ impl Moment {
             "TZM" => &calendar::format_time(self.offset)[3..5],
             _ => return None,
         };
+
         let width = if item.is_padded && matches!(item.keyword, "MONTH" | "DAY") {
             9
         } else {
@@ -283,6 +291,7 @@ fn read(call: &Call<'_>) -> Result<Value> {
         is_pm: None,
         offset: None,
     };
+
     let items = items(call.text(1))?;
     for (index, item) in items.iter().enumerate() {
         if !reader.rest.is_empty() {
@@ -295,6 +304,7 @@ fn read(call: &Call<'_>) -> Result<Value> {
             )?;
         }
     }
+
     let Reader {
         date,
         hours,
@@ -303,12 +313,14 @@ fn read(call: &Call<'_>) -> Result<Value> {
         offset,
         ..
     } = reader;
+
     if is_pm.is_some() && !(1..=12).contains(&hours) {
         fail!(
             INVALID_DATETIME_FORMAT,
             "hour \"{hours}\" is invalid for the 12-hour clock"
         );
     }
+
     if call.expr.kind == Type::Date {
         return calendar::date(date.to_days()?);
     }
@@ -341,6 +353,7 @@ impl Reader<'_> {
             .take(4)
             .take_while(u8::is_ascii_digit)
             .count();
+
         if is_fixed && digits < width(item) {
             Err(self.mismatch())
         } else {
@@ -355,6 +368,7 @@ impl Reader<'_> {
         } else {
             self.rest.trim_start()
         };
+
         let width = |digits: usize| if is_fixed { digits } else { 9 };
         match item.keyword {
             "" => {
@@ -405,6 +419,7 @@ impl Reader<'_> {
                     / 10_i64.pow((before - self.rest.len()) as u32);
             }
         }
+
         self.rest = self.rest.get(item.suffix.len()..).unwrap_or("");
         Ok(())
     }
@@ -417,6 +432,7 @@ impl Reader<'_> {
                 .take_while(u8::is_ascii_digit)
                 .count(),
         );
+
         let number = digits.parse().map_err(|_| self.mismatch())?;
         self.rest = rest;
         if number > maximum {

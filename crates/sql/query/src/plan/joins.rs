@@ -33,6 +33,7 @@ impl Program {
         if kind == JoinKind::Right {
             plan.inputs.reverse();
         }
+
         let right = plan.pop_input();
         let left = plan.pop_input();
         let mut on = conjuncts(plan.exprs);
@@ -45,6 +46,7 @@ impl Program {
             ];
             return Plan::new(Step::Join(kind), inputs, on).filtered(conditions);
         }
+
         if conditions
             .iter()
             .any(|condition| rejects_nulls(condition, &nullable))
@@ -55,6 +57,7 @@ impl Program {
                 frequency,
             );
         }
+
         let early = extract(&mut conditions, &|condition| {
             !condition.reads(&|slot| nullable.contains(&slot))
         });
@@ -74,6 +77,7 @@ impl Program {
             ];
             return Plan::new(Step::Join(JoinKind::Right), inputs, on).filtered(conditions);
         }
+
         let volatile = extract(&mut on, &Expr::is_volatile);
         let right = self
             .second_input(right, on, &left.written_slots())
@@ -88,6 +92,7 @@ impl Program {
         let mut inputs = Vec::new();
         let mut joined = None;
         flatten(plan, &mut inputs, &mut conditions);
+
         let volatile = extract(&mut conditions, &Expr::is_volatile);
         conditions.append(&mut carry_constants(&conditions, &conditions));
         while !inputs.is_empty() {
@@ -134,6 +139,7 @@ impl Program {
         {
             return index;
         }
+
         let is_preferred = |input: &Input| {
             if available.is_empty() {
                 return self.is_stream(&input.plan);
@@ -144,6 +150,7 @@ impl Program {
                         .reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
             })
         };
+
         if inputs.len() > MAX_REORDERED_INPUTS {
             return 0;
         }

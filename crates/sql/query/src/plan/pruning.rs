@@ -23,11 +23,13 @@ impl Program {
                 return self.prune(plan, needed);
             }
         }
+
         if matches!(plan.step, Step::Scan(_)) {
             plan.exprs
                 .iter()
                 .for_each(|condition| condition.add_slots(needed));
         }
+
         plan.live = plan.written_slots().intersection(needed).copied().collect();
         for expr in &mut plan.exprs {
             expr.add_slots(needed);
@@ -36,6 +38,7 @@ impl Program {
                 self.hoist(expr, true);
             }
         }
+
         // The second input of a join reads the first.
         for input in plan.inputs.iter_mut().rev() {
             self.prune(Arc::make_mut(input), needed);
@@ -59,6 +62,7 @@ impl Program {
         if is_pure && !constant.contains(&false) {
             return true;
         }
+
         match (&expr.op, expr.operands.as_slice()) {
             (
                 Op::Cast,
@@ -86,6 +90,7 @@ impl Program {
             }
             _ => {}
         }
+
         for (operand, _) in expr
             .operands
             .iter_mut()

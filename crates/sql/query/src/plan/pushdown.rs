@@ -26,6 +26,7 @@ pub(crate) fn optimize(program: &mut Program) {
         if matches!(usage, Usage::Unused | Usage::Inlined) {
             continue;
         }
+
         let plan = program.take_query(index);
         let mut plan = if usage == Usage::Materialized {
             program.index(plan, Vec::new(), Vec::new())
@@ -37,6 +38,7 @@ pub(crate) fn optimize(program: &mut Program) {
             };
             program.push(plan, Vec::new(), frequency)
         };
+
         let mut needed = program.queries[index].outputs.iter().copied().collect_set();
         program.prune(&mut plan, &mut needed);
         program.queries[index].plan = Arc::new(plan);
@@ -62,6 +64,7 @@ impl Program {
         {
             return self.lookup(plan, conditions);
         }
+
         conditions.cold_sort_by_key(Expr::has_subquery);
         let passing = match &plan.step {
             Step::Scan(_) => {
@@ -106,6 +109,7 @@ impl Program {
             }),
             _ => Vec::new(),
         };
+
         let count = plan.inputs.len();
         for (input, passing) in take(&mut plan.inputs)
             .into_iter()
@@ -188,6 +192,7 @@ pub(super) fn extract_keys(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr>
     };
     let mut keys = Vec::new();
     let mut probes = Vec::new();
+
     for mut condition in take(conditions) {
         if condition.op == Op::Compare(Comparison::Equal)
             && !condition.is_volatile()
@@ -199,6 +204,7 @@ pub(super) fn extract_keys(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr>
             conditions.push(condition);
         }
     }
+
     keys.append(&mut probes);
     keys
 }
@@ -213,6 +219,7 @@ fn translate(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
             .iter_mut()
             .for_each(|operand| rename(operand, source));
     }
+
     let source = |slot| match plan.slots.iter().position(|written| *written == slot) {
         Some(index) => plan.exprs.get(index)?.slot(),
         None => Some(slot),

@@ -30,6 +30,7 @@ impl Parser<'_> {
             self.expect(")")?;
             return self.node(Form::Cast(kind, modifier), vec![operand], at);
         }
+
         if let Some(node) = if self.is_at_name() {
             self.typed_literal()
         } else {
@@ -37,6 +38,7 @@ impl Parser<'_> {
         }? {
             return Ok(node);
         }
+
         let path = self.path()?;
         if !self.eat("(") {
             let form = if self.eat(". *") {
@@ -46,6 +48,7 @@ impl Parser<'_> {
             };
             return self.node(form, Vec::new(), at);
         }
+
         let is_qualified =
             path.len() == 2 && matches!(path[0].as_str(), "pg_catalog" | "information_schema");
         let mut call = Box::new(Call {
@@ -81,6 +84,7 @@ impl Parser<'_> {
         let Some(&(name, kind)) = KEYWORD_FUNCTIONS.iter().find(|(name, _)| self.eat(name)) else {
             return Ok(None);
         };
+
         let call = self.call_of(name, Vec::new(), at)?;
         if !self.eat("( )")
             && let Some(kind) = kind
@@ -100,6 +104,7 @@ impl Parser<'_> {
         if call.has_star || self.peek(0) == ")" {
             return Ok(Vec::new());
         }
+
         match call.name.as_str() {
             "extract" if self.peek(1) == "from" => {
                 let unit = self.advance();
@@ -170,6 +175,7 @@ impl Parser<'_> {
         for _ in names {
             arguments.push(self.literal(Value::Int(0), Type::Int4)?);
         }
+
         let mut given = names.map(|_| false);
         let mut has_names = false;
         for position in 0..names.len() {
@@ -180,11 +186,13 @@ impl Parser<'_> {
             if has_names && named.is_none() {
                 fail!(SYNTAX_ERROR @ at, "positional argument cannot follow named argument");
             }
+
             has_names = named.is_some();
             let index = named.unwrap_or(position);
             if std::mem::replace(&mut given[index], true) {
                 fail!(SYNTAX_ERROR @ at, "the argument \"{}\" is given more than once", names[index]);
             }
+
             arguments[index] = self.expression()?;
             if !self.eat(",") {
                 break;
@@ -200,10 +208,12 @@ impl Parser<'_> {
             (call.order, call.is_within_group) = (self.order_by()?, true);
             self.expect(")")?;
         }
+
         call.filter = self.expression_after("filter ( where")?;
         if call.filter.is_some() {
             self.expect(")")?;
         }
+
         if self.eat("over") {
             self.count_relation()?;
             let at = self.at();
@@ -232,6 +242,7 @@ impl Parser<'_> {
         if self.eat("partition by") {
             window.partition = self.list(Self::expression)?;
         }
+
         window.order = self.order_by()?;
         if let Some(unit) = self.choose(&[
             ("rows", FrameUnit::Rows),
@@ -246,12 +257,14 @@ impl Parser<'_> {
                 self.expect("and")?;
                 end = self.frame_bound(&mut window.offsets[1])?;
             }
+
             if start > end
                 || start == FrameBound::UnboundedFollowing
                 || end == FrameBound::UnboundedPreceding
             {
                 fail!(WINDOWING_ERROR @ at, "a frame cannot start after its end");
             }
+
             let exclusion = self.choose(&[
                 ("exclude current row", Exclusion::CurrentRow),
                 ("exclude group", Exclusion::Group),

@@ -77,6 +77,7 @@ impl Parser<'_> {
             let operand = self.expression_above(Precedence::Not)?;
             return self.node(Form::Not, vec![operand], at);
         }
+
         let floor = match self.precedence() {
             Precedence::Sum => Precedence::Sign,
             Precedence::Other => Precedence::Other,
@@ -84,6 +85,7 @@ impl Parser<'_> {
         };
         let operator = self.operator()?;
         let operand = self.expression_above(floor)?;
+
         match &operand.form {
             Form::Number(text) if operator == "-" => {
                 let negated = text
@@ -169,11 +171,13 @@ impl Parser<'_> {
                 at,
             );
         }
+
         let mut right = self.expression_above(precedence)?;
         if precedence == Precedence::Pattern && self.eat("escape") {
             let escape = self.expression_above(precedence)?;
             right = self.call_of("like_escape", vec![right, escape], at)?;
         }
+
         if precedence == Precedence::Comparison && self.precedence() == precedence {
             return Err(self.unexpected());
         }
@@ -199,6 +203,7 @@ impl Parser<'_> {
                 at,
             );
         }
+
         self.expect("is")?;
         let is_negated = self.eat("not");
         let form = match self.choose(&[
@@ -213,6 +218,7 @@ impl Parser<'_> {
                 Form::IsDistinct
             }
         };
+
         let test = self.node(form, operands, at)?;
         if is_negated {
             self.node(Form::Not, vec![test], at)
@@ -238,6 +244,7 @@ impl Parser<'_> {
                 at,
             );
         }
+
         if let Some(operator) = self.choose(&[
             ("like", "~~"),
             ("ilike", "~~*"),
@@ -246,6 +253,7 @@ impl Parser<'_> {
         ]) {
             return self.right_operand(left, operator.to_owned(), Precedence::Pattern, at);
         }
+
         let is_negated = self.eat("not");
         let mut operands = vec![left];
         let form = if self.eat("between") {
@@ -273,6 +281,7 @@ impl Parser<'_> {
                 Form::In
             }
         };
+
         let test = self.node(form, operands, at)?;
         if is_negated {
             self.node(Form::Not, vec![test], at)
@@ -356,12 +365,14 @@ impl Parser<'_> {
         } else {
             Vec::new()
         };
+
         while operands.len() < 2 || self.peek(0) == "when" {
             for word in ["when", "then"] {
                 self.expect(word)?;
                 operands.push(self.expression()?);
             }
         }
+
         operands.push(if self.eat("else") {
             self.expression()
         } else {
@@ -393,6 +404,7 @@ impl Parser<'_> {
                     Form::Slice
                 }
             };
+
             if matches!(form, Form::Slice) && self.peek(0) == "[" {
                 fail!(FEATURE_NOT_SUPPORTED @ at, "arrays with several dimensions are not supported");
             }

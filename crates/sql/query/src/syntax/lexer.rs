@@ -53,6 +53,7 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
         if tokens.len() == MAX_TOKENS {
             fail!(STATEMENT_TOO_COMPLEX @ start, "the statement has more than {MAX_TOKENS} tokens");
         }
+
         let continues_escapes = text[start..].starts_with('\'')
             && text[end..start].contains('\n')
             && tokens.last().is_some_and(|last| {
@@ -69,6 +70,7 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
         {
             fail!(SYNTAX_ERROR @ start, "a name must have 1 to {MAX_NAME_BYTES} bytes");
         }
+
         end = start + length;
         match tokens.last_mut() {
             // A string can be continued on the next line.
@@ -155,6 +157,7 @@ fn token(text: &str) -> Result<(TokenKind, String, usize)> {
             length => (TokenKind::Operator, length),
         },
     };
+
     let content = if &text[..length] == "!=" {
         "<>"
     } else {
@@ -221,6 +224,7 @@ fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, 
             }
         };
     }
+
     let Some(content) = String::from_utf8(content)
         .ok()
         .filter(|content| !content.contains('\0'))
@@ -230,6 +234,7 @@ fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, 
             "invalid byte sequence for encoding \"UTF8\""
         )
     };
+
     Ok((
         if quote == b'"' {
             TokenKind::QuotedName
@@ -252,6 +257,7 @@ fn unescape(bytes: &[u8], out: &mut Vec<u8>) -> Option<usize> {
             (number * radix + digit, length + 1)
         })
     };
+
     let (byte, length) = match *bytes.first()? {
         letter @ (b'u' | b'U') => {
             let digits = if letter == b'u' { 4 } else { 8 };

@@ -44,6 +44,7 @@ impl<'a> Parser<'a> {
                 spans[start] = index - start;
             }
         }
+
         Ok(Self {
             text,
             tokens,
@@ -224,6 +225,7 @@ impl<'a> Parser<'a> {
         ) {
             return false;
         }
+
         (0..open).all(|ahead| {
             let after = self.peek(ahead + self.spans[self.position + ahead] + 1);
             matches!(

@@ -36,6 +36,7 @@ impl Parser<'_> {
                 height += own;
             }
         }
+
         let (mut query, own) = self.measured(|parser| {
             let mut query = parser.nested(Self::union)?;
             parser.order_and_limit(&mut query).map(|()| query)
@@ -113,6 +114,7 @@ impl Parser<'_> {
                     ("using >", true),
                 ])
                 .unwrap_or(false);
+
             let nulls_first = parser
                 .choose(&[("nulls first", true), ("nulls last", false)])
                 .unwrap_or(is_descending);
@@ -165,6 +167,7 @@ impl Parser<'_> {
             let query = self.query()?;
             return self.expect(")").map(|()| query);
         }
+
         self.count_relation()?;
         self.refuse(&["insert", "update", "delete", "merge"])?;
         if self.eat("values") {
@@ -173,6 +176,7 @@ impl Parser<'_> {
                 at,
             ));
         }
+
         let mut select = Box::<Select>::default();
         if self.eat("table") {
             select
@@ -198,20 +202,24 @@ impl Parser<'_> {
                 Vec::new()
             });
         }
+
         if select.distinct.is_some()
             || (self.kind(0).is_some()
                 && !matches!(self.peek(0), "from" | "where" | "union" | ")" | ";"))
         {
             select.targets = self.list(Self::target)?;
         }
+
         self.refuse(&["into"])?;
         if self.eat("from") {
             select.from = self.list(Self::joins)?;
         }
+
         select.filter = self.expression_after("where")?;
         if self.eat("group") {
             self.group_by(select)?;
         }
+
         select.having = self.expression_after("having")?;
         if self.eat("window") {
             select.windows = self.list(|parser| {
@@ -277,6 +285,7 @@ impl Parser<'_> {
         ]) else {
             return Ok(vec![self.grouping_set(keys)?]);
         };
+
         let mut sets = if word == "sets" {
             Vec::new()
         } else {
@@ -312,6 +321,7 @@ impl Parser<'_> {
                 node => keys.push(node),
             }
         }
+
         if keys.len() > MAX_GROUP_KEYS {
             fail!(TOO_MANY_COLUMNS @ self.at(), "GROUP BY can have at most {MAX_GROUP_KEYS} entries");
         }
@@ -396,6 +406,7 @@ impl Parser<'_> {
                 },
             }
         };
+
         if self.eat("as") || self.is_at_name() {
             alias = Some(match &source {
                 Source::Functions {
@@ -413,6 +424,7 @@ impl Parser<'_> {
                 _ => self.alias()?,
             });
         }
+
         self.refuse(&["tablesample"])?;
         Ok(FromItem { source, alias, at })
     }
@@ -440,6 +452,7 @@ impl Parser<'_> {
         if has_name && (self.peek(1) != "(" || matches!(self.peek(3), "," | ")")) {
             return self.alias();
         }
+
         let name = if has_name {
             self.name()?
         } else {

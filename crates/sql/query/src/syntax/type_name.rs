@@ -60,6 +60,7 @@ impl Parser<'_> {
         if kind == Type::Numeric && [self.peek(0), self.peek(2), self.peek(3)] == ["(", ",", "-"] {
             fail!(FEATURE_NOT_SUPPORTED @ at, "a negative scale is not supported");
         }
+
         let numbers = if self.peek(0) == "(" {
             self.list_in_parentheses(Self::small_number)?
         } else {
@@ -83,6 +84,7 @@ impl Parser<'_> {
             }
             _ => fail!(INVALID_PARAMETER_VALUE @ at, "invalid type modifier for type {kind}"),
         };
+
         if kind == Type::Timestamp && self.eat("with time zone") {
             kind = Type::TimestampTz;
         } else if matches!(kind, Type::Time | Type::Timestamp) && !self.eat("without time zone") {
@@ -90,12 +92,14 @@ impl Parser<'_> {
         } else if kind == Type::Interval {
             self.refuse(&["year", "month", "day", "hour", "minute", "second"])?;
         }
+
         let mut is_array = self.eat("array");
         while self.eat("[") {
             self.position += usize::from(self.kind(0) == Some(TokenKind::Number));
             self.expect("]")?;
             is_array = true;
         }
+
         if is_array {
             kind = kind.array().ok_or_else(|| {
                 error!(UNDEFINED_OBJECT, "type \"{kind}[]\" does not exist").at(at)
@@ -146,6 +150,7 @@ impl Parser<'_> {
         {
             return Ok(None);
         }
+
         let (kind, modifier) = match self.type_name() {
             Ok((kind, _)) if is_certain => (kind, -1),
             Ok(kind) if self.kind(0) == Some(TokenKind::String) => kind,
@@ -157,6 +162,7 @@ impl Parser<'_> {
                 return Ok(None);
             }
         };
+
         let text_at = self.at();
         let text = self.advance();
         let mut form = Form::Literal(Value::text(&text), Type::Unknown);
@@ -180,6 +186,7 @@ impl Parser<'_> {
                 kind,
             );
         }
+
         let literal = self.node(form, Vec::new(), text_at)?;
         self.node(Form::Cast(kind, modifier), vec![literal], at)
             .map(Some)

@@ -72,6 +72,7 @@ impl Aggregates {
         if call.arguments.is_empty() {
             call.arguments.push(self.star.clone());
         }
+
         let nested = call
             .arguments
             .iter()
@@ -84,6 +85,7 @@ impl Aggregates {
             ))
             .advise("Put the inner aggregate into a subquery."));
         }
+
         call.arguments = call
             .arguments
             .iter()
@@ -92,6 +94,7 @@ impl Aggregates {
         if let Some(index) = self.calls.iter().position(|known| *known == call) {
             return Ok(index);
         }
+
         self.kinds.push(aggregation(&call, columns, functions)?.0);
         self.calls.push(call);
         Ok(self.calls.len() - 1)
@@ -122,11 +125,13 @@ pub fn aggregation(
             &scope,
         )
     };
+
     let (Some(name), [condition, arguments @ ..]) =
         (name.strip_suffix(FILTERED), &call.arguments[..])
     else {
         return plain(name, &call.arguments);
     };
+
     if scope.kind_of(condition)? != Some(SqlType::Boolean) {
         return Err(Error::new(format!(
             "The condition of FILTER must be a BOOLEAN: {condition}"
@@ -155,6 +160,7 @@ fn unfiltered(
             None
         });
     }
+
     let found = function
         .overload(&arguments)
         .map_err(|message| Error::new(message).at(call.at))?;
@@ -165,6 +171,7 @@ fn unfiltered(
             kinds.len(),
         ));
     }
+
     let signature = &found.form.form().signature;
     // The first argument changes from row to row, and so do others of free type. The rest must be literals.
     let fixed = signature
@@ -174,6 +181,7 @@ fn unfiltered(
         .count();
     let fixed_from = arguments.len().saturating_sub(fixed);
     let mut constants: Vec<Value> = Vec::new();
+
     for (index, value) in values.into_iter().enumerate().skip(fixed_from) {
         match value {
             Some(value) => constants.push(value),
@@ -187,6 +195,7 @@ fn unfiltered(
             }
         }
     }
+
     let kind = |argument: Argument| argument.kind().unwrap_or(SqlType::String);
     let kinds: Vec<SqlType> = arguments.into_iter().take(fixed_from).map(kind).collect();
     match found.form.form().body {
@@ -245,12 +254,14 @@ pub(crate) fn with_aliases(
         if is_aggregate(part, functions) || is_grouped() {
             return Some(part.clone());
         }
+
         let Expression::Column {
             source: None, name, ..
         } = part
         else {
             return None;
         };
+
         selected
             .iter()
             .find(|column| column.named && column.name == *name)

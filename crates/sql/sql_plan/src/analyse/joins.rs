@@ -116,6 +116,7 @@ pub(crate) fn criteria(
         }
         rest.push(with_times(part)?);
     }
+
     if !all.is_empty() {
         return Ok((all, rest));
     }
@@ -183,6 +184,7 @@ fn equality(
                  references from exactly one source."
         ))),
     };
+
     let first_source = source(first)?;
     let second_source = source(second)?;
     if first_source == second_source {
@@ -191,6 +193,7 @@ fn equality(
              `{first_source}` and right references `{second_source}`"
         )));
     }
+
     check_windows(&first_source, &second_source, names)?;
     if second_source == right {
         Ok(Criteria {

@@ -158,6 +158,7 @@ impl Names {
                 at,
             })
         };
+
         // The bounds of the query's own window hide those of its source.
         if let (true, Some(bound)) = (
             WINDOW_BOUNDS.iter().any(|(bound, _)| *bound == name),
@@ -165,6 +166,7 @@ impl Names {
         ) {
             return Ok(bound);
         }
+
         let fits = |alias: &&Alias| {
             source.is_none_or(|source| source == alias.name) && Self::has(alias, name)
         };
@@ -190,6 +192,7 @@ impl Names {
                 {
                     return Ok(call);
                 }
+
                 let full = source.map_or(name.to_owned(), |source| format!("{source}.{name}"));
                 let known = self
                     .sources
@@ -202,6 +205,7 @@ impl Names {
                 let select_it =
                     in_subquery.then(|| format!("Select {name} in the subquery, with an alias."));
                 let mut message = format!("{at}: {clause} column '{full}' cannot be resolved.");
+
                 if clause == "SELECT"
                     && source.is_none()
                     && self.joined()
@@ -209,6 +213,7 @@ impl Names {
                 {
                     message = format!("{at}: Column '{full}' cannot be resolved.");
                 }
+
                 if clause == "PARTITION BY" {
                     message += &format!(
                         " '{full}' must be a column in the source schema since PARTITION BY is applied on the input."
@@ -291,6 +296,7 @@ impl Names {
             .chain(extra.iter().copied())
             .collect();
         let mut selected: Vec<SelectedColumn> = Vec::new();
+
         for item in &query.select {
             match item {
                 SelectItem::All { source, at } => {
@@ -300,6 +306,7 @@ impl Names {
                         name: name.clone(),
                         named: false,
                     }));
+
                     let taken: Vec<Expression> = key
                         .iter()
                         .map(|(expression, _)| expression.clone())
@@ -330,6 +337,7 @@ impl Names {
                         };
                         return Err(Error::new(message).at(*at));
                     };
+
                     for field in fields.iter() {
                         let base = Box::new(base.clone());
                         let expression = Expression::Field {
@@ -370,6 +378,7 @@ impl Names {
                         );
                         return Err(Error::new(message).at(*at));
                     }
+
                     let name = alias.clone().unwrap_or_else(|| generated.name(&expression));
                     selected.push(SelectedColumn {
                         expression,
@@ -405,6 +414,7 @@ impl Names {
                 ))
             });
         }
+
         let with_aliases = key.rewrite(&mut |part| {
             let Expression::Column {
                 source: None, name, ..
@@ -452,6 +462,7 @@ impl Names {
                 .iter()
                 .map(|column| column.name.as_str())
                 .filter(|name| !schema.is_key(name));
+
             // Behind a join, what every record has are columns like others.
             let shows_windows = self.joined() || self.shows_windows;
             let bounds = WINDOW_BOUNDS
@@ -522,6 +533,7 @@ impl<'a> NameGenerator<'a> {
                 .filter(|alias| Names::has(alias, name))
                 .count()
         };
+
         match expression {
             Expression::Column {
                 source: Some(source),
@@ -617,6 +629,7 @@ pub(crate) fn check_where(
             ..error
         }
     })?;
+
     match program.kind {
         Some(SqlType::Boolean) => Ok(()),
         kind => {

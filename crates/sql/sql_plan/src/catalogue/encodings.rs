@@ -49,6 +49,7 @@ impl FormatInfo {
         else {
             return Ok(encodings);
         };
+
         for entry in list.split(',').map(str::trim) {
             let wrong =
                 |reason: &str| Error::new(format!("'{entry}' in ENCODINGS {reason}.")).advise(HINT);
@@ -81,6 +82,7 @@ impl Formats {
                 SqlType::Time | SqlType::Timestamp | SqlType::Decimal { .. }
             ),
         };
+
         if let Some(column) = schema.key().find(|column| is_ambiguous(&column.kind)) {
             let name = &column.name;
             let kind = &column.kind;

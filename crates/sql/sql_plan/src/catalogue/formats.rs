@@ -101,6 +101,7 @@ impl Format {
                 .collect();
             format!("[{}]", columns.join(", "))
         };
+
         match self {
             Self::None if !columns.is_empty() => {
                 return Err(format!(
@@ -116,6 +117,7 @@ impl Format {
             }
             _ => {}
         }
+
         for column in columns {
             let base = column.kind.base_name();
             let name = crate::text::quoted(&column.name);
@@ -286,6 +288,7 @@ impl Formats {
         if old.schema.key().next().is_none() && old.formats.key_format.format == Format::None {
             self.key_format = old.formats.key_format.clone();
         }
+
         let Self {
             key_format,
             value_format,
@@ -333,6 +336,7 @@ impl Formats {
                 return Err(map_key(&column.name, &column.kind));
             }
         }
+
         let check = |what: &str, format: Format, columns: &[&Column]| {
             format.check(columns).map_err(|reason| {
                 let columns: Vec<String> = columns.iter().map(|column| super::schema::column(column)).collect();

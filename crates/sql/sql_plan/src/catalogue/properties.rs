@@ -118,6 +118,7 @@ impl SourceProperties {
             .map(|it| it.name.as_str())
             .filter(|name| known().all(|known| known != *name))
             .collect();
+
         if let Some(first) = unknown.first() {
             let near = nearest(first, known());
             let message = format!(
@@ -126,6 +127,7 @@ impl SourceProperties {
             );
             return Err(Error::new(message).suggest(near));
         }
+
         let is_repeated = |(index, property): &(usize, &Property)| {
             properties[..*index]
                 .iter()
@@ -137,6 +139,7 @@ impl SourceProperties {
                 property.name
             )));
         }
+
         Self::cleanup_policy(properties)?;
         let reader = Reader(properties);
         let mut read = Self {
@@ -153,6 +156,7 @@ impl SourceProperties {
             window: reader.window()?,
             ..Self::default()
         };
+
         let both = reader.text("FORMAT");
         for name in ["KEY_FORMAT", "VALUE_FORMAT"] {
             if both.is_some() && reader.text(name).is_some() {
@@ -163,6 +167,7 @@ impl SourceProperties {
                 return Err(Error::new(message));
             }
         }
+
         let full_names = reader
             .text("VALUE_AVRO_SCHEMA_FULL_NAME")
             .zip(reader.text("VALUE_SCHEMA_FULL_NAME"));
@@ -171,6 +176,7 @@ impl SourceProperties {
                 "VALUE_AVRO_SCHEMA_FULL_NAME and VALUE_SCHEMA_FULL_NAME differ. Keep only the second.",
             ));
         }
+
         read.key_format = reader.format("KEY", both.as_deref())?;
         read.value_format = reader.format("VALUE", both.as_deref())?;
         if read.key_format.is_none()
@@ -179,6 +185,7 @@ impl SourceProperties {
             // Debezium's keys are records, so Kafka's own format cannot be meant.
             read.key_format = Some(reader.with_options("KEY", FormatInfo::plain(value.format))?);
         }
+
         read.value_feature = match reader.value("WRAP_SINGLE_VALUE") {
             None => None,
             Some(Expression::Boolean(wrap)) => Some(feature(*wrap)),
@@ -285,6 +292,7 @@ impl<'a> Reader<'a> {
             info.properties
                 .insert(UNWRAP_PRIMITIVES.to_owned(), "true".to_owned());
         }
+
         if let Some(envelope) = self.text("ENVELOPE").filter(|_| part == "VALUE") {
             if !envelope.eq_ignore_ascii_case("DEBEZIUM")
                 || !(info.format == Format::Json || info.format.infers_schema())
@@ -300,6 +308,7 @@ impl<'a> Reader<'a> {
                 .map_or("debezium".to_owned(), |list| format!("debezium {list}"));
             info.properties.insert(super::ENVELOPE.to_owned(), envelope);
         }
+
         if part == "VALUE"
             && self.value("ENCODINGS").is_some()
             && !(info.is_debezium() && matches!(info.format, Format::Json | Format::Protobuf))
@@ -309,12 +318,14 @@ impl<'a> Reader<'a> {
             )
             .advise("In AVRO and JSON_SR, the schema tells the units and scales."));
         }
+
         if let Some(delimiter) = self.delimiter(part)? {
             info.properties.insert("delimiter".to_owned(), delimiter);
         }
         let old = self
             .text("VALUE_AVRO_SCHEMA_FULL_NAME")
             .filter(|_| part == "VALUE");
+
         if let Some(name) = self.text(&format!("{part}_SCHEMA_FULL_NAME")).or(old) {
             if name.trim().is_empty() {
                 return Err(Error::new(
@@ -323,10 +334,12 @@ impl<'a> Reader<'a> {
             }
             info.properties.insert("fullSchemaName".to_owned(), name);
         }
+
         if let Some(id) = self.number(&format!("{part}_SCHEMA_ID"))? {
             info.properties
                 .insert("schemaId".to_owned(), id.to_string());
         }
+
         if let Some(nulls) = self.text(&format!("{part}_PROTOBUF_NULLABLE_REPRESENTATION")) {
             if !["optional", "wrapper"].contains(&nulls.to_lowercase().as_str()) {
                 return Err(Error::new(format!(
@@ -357,6 +370,7 @@ impl<'a> Reader<'a> {
         let Some(name) = self.text("WINDOW_TYPE") else {
             return Ok(None);
         };
+
         let kind = match name.to_uppercase().as_str() {
             "SESSION" => WindowKind::Session,
             "TUMBLING" => WindowKind::Tumbling,
@@ -369,6 +383,7 @@ impl<'a> Reader<'a> {
                 return Err(Error::new(message).suggest(near));
             }
         };
+
         match (kind, size) {
             (WindowKind::Session, Some(_)) => Err(Error::new(
                 "'WINDOW_SIZE' should not be set for SESSION windows.",

@@ -108,12 +108,14 @@ impl Catalogue {
                     "A view cannot read itself. With its views, a query can be {MAX_DEPTH} deep, and have {MAX_RELATIONS} sources and subqueries and {MAX_BYTES} bytes."
                 )));
             }
+
             let Some(mut queries) = view
                 .map(|view| vec![view.clone()])
                 .or_else(|| relation.subquery())
             else {
                 continue;
             };
+
             queries
                 .iter_mut()
                 .try_for_each(|query| self.expand(query, depth + 1, used))?;

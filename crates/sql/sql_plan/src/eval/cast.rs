@@ -31,6 +31,7 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
     if from == to {
         return Some(Box::new(Ok));
     }
+
     Some(match (from, to) {
         // ksqlDB's own tests want the lower digits of a number that is too large.
         (T::Bigint, T::Integer) => Box::new(|value| {
@@ -157,6 +158,7 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
                     None => None,
                 });
             }
+
             Box::new(move |value| match value {
                 Value::Struct(values) => {
                     let field = |field: &Option<(usize, Cast)>| match field {

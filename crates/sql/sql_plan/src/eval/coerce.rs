@@ -49,6 +49,7 @@ fn join(
             }
             Ok(common)
         };
+
     match (expression, common) {
         (Expression::Array(items), SqlType::Array(item)) => {
             join_all(item, &mut items.iter()).map(SqlType::array)
@@ -75,6 +76,7 @@ fn join(
                     kind,
                 });
             }
+
             let missing = fields
                 .iter()
                 .filter(|field| values.iter().all(|(name, _)| *name != field.name));
@@ -189,6 +191,7 @@ fn coerced(from: &SqlType, to: &SqlType, literal: bool) -> Option<SqlType> {
     if from == to {
         return Some(to.clone());
     }
+
     match (from, to) {
         (T::Array(from), T::Array(to)) => coerced(from, to, literal).map(SqlType::array),
         (T::Map(from_key, from_value), T::Map(to_key, to_value)) => Some(SqlType::map(

@@ -84,6 +84,7 @@ impl Program {
                 ..self
             });
         };
+
         if from == kind {
             return Ok(self);
         }
@@ -92,6 +93,7 @@ impl Program {
                 "Cast of {from} to {kind} is not supported"
             )));
         };
+
         let run = self.run;
         let constant = self.constant;
         folded(
@@ -159,6 +161,7 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
     if scope.steps.fetch_add(steps, Relaxed) > MAX_STEPS {
         return Err(too_complex());
     }
+
     match expression {
         Expression::Null => Ok(literal(None, Value::Null)),
         Expression::Boolean(value) => Ok(literal(Some(SqlType::Boolean), Value::Boolean(*value))),
@@ -292,6 +295,7 @@ fn column(source: Option<&str>, name: &str, at: Location, scope: &Scope<'_>) -> 
             .at(at)
             .suggest(near));
     };
+
     let kind = Some(scope.columns[place].kind.clone());
     Ok(Program {
         kind,
@@ -339,6 +343,7 @@ fn alike<'e>(
     let Some(common) = common_type(expressions, &kind_of)? else {
         return Ok(None);
     };
+
     let programs = programs
         .into_iter()
         .map(|program| program.cast_to(&common))
@@ -377,6 +382,7 @@ fn sign(negative: bool, value: &Expression, scope: &Scope<'_>) -> Result<Program
         let kind = kind.map_or("null".to_owned(), |kind| kind.to_string());
         return Err(Error::new(format!("{what} on unsupported type: {kind}")));
     }
+
     if !negative {
         return Ok(program);
     }
@@ -403,6 +409,7 @@ fn arithmetic(
     let fail = |reason: String| {
         Error::new(format!("Error processing expression: {whole}. {reason}")).at(at)
     };
+
     let (Some(left_kind), Some(right_kind)) = (&left.kind, &right.kind) else {
         let name =
             |kind: &Option<SqlType>| kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
@@ -411,6 +418,7 @@ fn arithmetic(
             "Arithmetic on types {kinds} are not supported."
         )));
     };
+
     let kind = operators::arithmetic_type(operator, left_kind, right_kind).map_err(fail)?;
     let constant = left.constant && right.constant;
     let compute = operators::arithmetic(operator, &kind);

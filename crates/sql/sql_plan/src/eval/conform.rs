@@ -97,6 +97,7 @@ fn exact(value: &Value, precision: u32, scale: u32) -> Option<Decimal> {
         Value::String(text) => text.parse().ok()?,
         other => other.to_decimal()?,
     };
+
     let scale = i32::try_from(scale)
         .ok()
         .filter(|scale| scale.abs_diff(number.scale()) <= MAX_ZEROS)?;

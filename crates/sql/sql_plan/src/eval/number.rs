@@ -81,6 +81,7 @@ pub(super) fn calculate(
             }
         }
     };
+
     let result = result.with_scale(scale).ok_or("Rounding necessary")?;
     if result.precision() > precision as usize {
         Err("Rounding necessary".into())

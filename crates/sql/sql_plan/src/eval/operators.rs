@@ -23,6 +23,7 @@ pub fn arithmetic_type(
             right.base_name()
         ));
     };
+
     let SqlType::Decimal { .. } = wider else {
         return Ok(wider);
     };
@@ -172,6 +173,7 @@ pub(super) fn compare(operator: Comparison, left: &Value, right: &Value) -> bool
             (left, right) => left != right,
         };
     }
+
     if left.is_null() || right.is_null() {
         return false;
     }
@@ -180,6 +182,7 @@ pub(super) fn compare(operator: Comparison, left: &Value, right: &Value) -> bool
         Comparison::NotEqual => return !equal(left, right),
         _ => {}
     }
+
     let order = left.compare(right);
     match operator {
         Comparison::Less => order == Some(Ordering::Less),
@@ -218,6 +221,7 @@ const MAX_SEARCHED_ENTRIES: usize = 64;
 fn are_equal_maps(left: &[(Value, Value)], right: &[(Value, Value)]) -> bool {
     let index: std::collections::HashMap<_, _> =
         right.iter().map(|(key, value)| (key, value)).collect();
+
     // Numbers of different types are equal with different hashes.
     let search = |key: &Value| {
         right

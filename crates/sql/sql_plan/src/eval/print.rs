@@ -68,6 +68,7 @@ fn print(text: &mut String, value: &Value, kind: &SqlType) -> Result<(), RowErro
             return Err(unexpected(kind));
         }
     };
+
     // The names of fields are repeated for each element of an array.
     if text.len() > max_text_bytes() {
         Err(OVER_BUDGET.into())

@@ -69,6 +69,7 @@ fn an_error_is_null_and_an_entry_in_the_log() {
             cause: "/ by zero".to_owned()
         }]
     );
+
     let (value, log) = run(
         "IFNULL(PARSE_DATE(S, 'yyyy'), FROM_DAYS(1))",
         &[Value::Null, Value::Null, "no".into()],

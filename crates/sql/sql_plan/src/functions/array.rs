@@ -164,12 +164,14 @@ fn joined(call: &mut Call<'_>) -> Result {
     let Some(SqlType::Array(kind)) = &call.site.kinds[0] else {
         return Ok(Value::Null);
     };
+
     if matches!(
         **kind,
         SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)
     ) {
         return Err("ARRAY_JOIN is for arrays of simple values".into());
     }
+
     let mut text = String::new();
     for (index, item) in items.iter().enumerate() {
         text.push_str(if index == 0 { "" } else { separator });
@@ -191,6 +193,7 @@ fn sorted(call: &mut Call<'_>) -> Result {
         Some("DESC" | "DESCENDING") => true,
         Some(_) => return Ok(Value::Null),
     };
+
     let (mut items, nulls): (Vec<Value>, Vec<Value>) = call
         .items(0)?
         .iter()
@@ -222,10 +225,12 @@ fn series(call: &mut Call<'_>) -> Result {
     if (last - first).signum() * step.signum() < 0 {
         return Err("GENERATE_SERIES step has wrong sign".into());
     }
+
     let count = (last - first) / step + 1;
     call.scratch
         .budget
         .check(usize::try_from(count).unwrap_or(usize::MAX), VALUE_BYTES)?;
+
     let small = matches!(call.values[0], Value::Int32(_));
     let number = |index: i128| {
         let number = (first + index * step) as i64;

@@ -210,6 +210,7 @@ fn contains(call: &mut Call<'_>) -> Result {
     let Ok(Json::Array(items)) = Json::parse_start(affordable(call, text)?) else {
         return Ok(Value::Boolean(false));
     };
+
     let wanted = &call.values[1];
     let same = |item: &Json<'_>| match (item, wanted) {
         (Json::Null, Value::Null) => true,
@@ -234,6 +235,7 @@ fn concat(call: &mut Call<'_>) -> Result {
     call.check_parts(texts.clone().map(str::len).sum(), || {
         texts.map(count_parts).sum()
     })?;
+
     let mut values = Vec::with_capacity(call.values.len());
     for position in 0..call.values.len() {
         values.push(Json::parse(call.text(position)?)?);
@@ -241,6 +243,7 @@ fn concat(call: &mut Call<'_>) -> Result {
     if let [only] = &values[..] {
         return Ok(only.to_string().into());
     }
+
     if values.iter().all(|value| matches!(value, Json::Object(_))) {
         let mut all: Vec<(std::borrow::Cow<'_, str>, Json<'_>)> = Vec::new();
         for value in values {
@@ -259,6 +262,7 @@ fn concat(call: &mut Call<'_>) -> Result {
         }
         return Ok(Json::Object(all).to_string().into());
     }
+
     let items = values.into_iter().flat_map(|value| match value {
         Json::Array(items) => items,
         other => vec![other],

@@ -21,6 +21,7 @@ pub(super) fn functions() -> Vec<Function> {
             vec![each(NUMBERS, "(value #) -> DOUBLE", body)],
         )
     };
+
     let pair = |name, about, names: &str, body: Scalar| {
         define(
             name,
@@ -28,6 +29,7 @@ pub(super) fn functions() -> Vec<Function> {
             vec![each(NUMBERS, &format!("({names}) -> DOUBLE"), body)],
         )
     };
+
     let extreme = |name, about, body: Scalar| {
         let mut forms: Vec<_> = ORDERED
             .split(' ')
@@ -358,6 +360,7 @@ fn distance(call: &Call<'_>, unit: &str) -> Result {
     if lat1.abs() > 90.0 || lat2.abs() > 90.0 || lon1.abs() > 180.0 || lon2.abs() > 180.0 {
         return Err("latitudes are between -90 and 90, longitudes between -180 and 180".into());
     }
+
     let half_sine = |from: f64, to: f64| ((to - from).to_radians() / 2.0).sin().powi(2);
     let chord = half_sine(lat1, lat2)
         + half_sine(lon1, lon2) * lat1.to_radians().cos() * lat2.to_radians().cos();

@@ -33,6 +33,7 @@ pub fn reference(functions: &Functions) -> String {
         .collect();
     categories.sort_unstable();
     categories.dedup();
+
     for category in categories {
         let words = category.replace('_', " ").to_lowercase();
         let heading = match category {
@@ -43,6 +44,7 @@ pub fn reference(functions: &Functions) -> String {
             page,
             "\n## {heading}\n\n| function | description |\n|---|---|\n"
         );
+
         for function in functions
             .iter()
             .filter(|function| function.category == category)

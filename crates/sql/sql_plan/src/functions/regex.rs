@@ -112,6 +112,7 @@ fn split(call: &mut Call<'_>) -> Result {
             text.chars().map(|character| character.to_string().into()),
         ));
     }
+
     let pattern = call.scratch.regex(pattern)?;
     call.check_parts(text.len(), || {
         pattern
@@ -119,6 +120,7 @@ fn split(call: &mut Call<'_>) -> Result {
             .take_while(std::result::Result::is_ok)
             .count()
     })?;
+
     let mut parts = pattern.split(text)?;
     if pattern.find("")?.is_some() {
         // ksqlDB uses `Pattern.split` then: an empty match at the start and all at the end give no parts.

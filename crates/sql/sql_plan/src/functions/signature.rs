@@ -228,6 +228,7 @@ impl Signature {
             }
             parameters.push(Parameter { name, kind });
         }
+
         reader.expect("->");
         Self {
             parameters,
@@ -337,6 +338,7 @@ impl<'a> Reader<'a> {
             self.expect("=>");
             return ParameterType::Lambda(inputs, Box::new(self.kind()));
         }
+
         let word = self.word();
         let inner = |reader: &mut Self| {
             reader.expect("<");

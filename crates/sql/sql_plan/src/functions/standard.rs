@@ -74,12 +74,14 @@ pub(super) fn add_to(functions: &mut Functions) {
         let forms = vec![compiled(signature, Origin::Template(text))];
         functions.add(define(name, &format!("The same as `{text}`."), forms));
     }
+
     let forms_of = |functions: &Functions, name: &str| {
         functions
             .get(name)
             .map(|it| it.forms.clone())
             .unwrap_or_default()
     };
+
     for (name, original) in ALIASES {
         functions.add(define(
             name,
@@ -87,6 +89,7 @@ pub(super) fn add_to(functions: &mut Functions) {
             vec![forms_of(functions, original)],
         ));
     }
+
     for (name, about, parts) in [
         (
             "DATE_FORMAT",
@@ -199,6 +202,7 @@ fn of_text() -> Vec<Function> {
             signatures.map(|signature| form(signature, body)).into(),
         )
     };
+
     let characters = form("(text STRING) -> INTEGER", |call| {
         count(call.text(0)?.chars().count())
     });
@@ -474,6 +478,7 @@ fn similar(call: &mut Call<'_>) -> Result {
     let escape = call.text(2)?.chars().next();
     let mut regex = String::from("(?s)\\A(?:");
     let mut in_class = false;
+
     while let Some(character) = characters.next() {
         match (character, in_class) {
             _ if Some(character) == escape => {
@@ -500,6 +505,7 @@ fn similar(call: &mut Call<'_>) -> Result {
             }
         }
     }
+
     let pattern = call.scratch.regex(&(regex + ")\\z"))?;
     Ok(Value::Boolean(pattern.find(call.text(0)?)?.is_some()))
 }

@@ -402,6 +402,7 @@ fn instr(call: &mut Call<'_>) -> Result {
             Value::Int32(0)
         });
     }
+
     call.scratch
         .budget
         .check(call.text(0)?.len() + call.text(1)?.len(), size_of::<char>())?;
@@ -422,6 +423,7 @@ fn instr(call: &mut Call<'_>) -> Result {
     if part.is_empty() || part.len() > text.len() || from == 0 {
         return Ok(Value::Int32(0));
     }
+
     let last = text.len() - part.len();
     let indexes: Box<dyn Iterator<Item = usize>> = if from > 0 {
         Box::new(usize::try_from(from - 1).unwrap_or(usize::MAX)..=last)
@@ -433,6 +435,7 @@ fn instr(call: &mut Call<'_>) -> Result {
         };
         Box::new((0..=start).rev())
     };
+
     for index in indexes {
         if starts_with(call, &text[index..], &part)? {
             occurrence -= 1;
@@ -489,6 +492,7 @@ fn pad_bytes(call: &Call<'_>, left: bool) -> Result {
     let Some(length) = padded_length(call, padding.is_empty())? else {
         return Ok(Value::Null);
     };
+
     let kept = &bytes[..length.min(bytes.len())];
     let fill: Vec<u8> = padding
         .iter()
@@ -530,6 +534,7 @@ fn mask(call: &Call<'_>, first_mask: usize, hides: impl Fn(usize, usize) -> bool
     } else {
         vec![Some('X'), Some('x'), Some('n'), Some('-')]
     };
+
     let length = text.chars().count();
     let masked = text.chars().enumerate().map(|(index, character)| {
         let class = if character.is_uppercase() {
@@ -558,6 +563,7 @@ fn split_bytes(call: &mut Call<'_>) -> Result {
             rest.iter().map(|byte| Value::from(vec![*byte])),
         ));
     }
+
     let mut parts = Vec::new();
     let mut end = 0;
     while end < rest.len() {
@@ -568,6 +574,7 @@ fn split_bytes(call: &mut Call<'_>) -> Result {
             end += 1;
         }
     }
+
     parts.push(Value::from(rest));
     Ok(Value::array(parts))
 }

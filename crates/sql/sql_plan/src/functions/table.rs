@@ -57,6 +57,7 @@ fn cube(call: &mut Call<'_>) -> Result<Vec<Value>, RowError> {
     if present > MAX_CUBE_COLUMNS {
         return Err(format!("a cube of {present} columns is too wide").into());
     }
+
     call.scratch
         .budget
         .check(1 << present, cost(&call.values[0]))?;
@@ -74,6 +75,7 @@ fn cube(call: &mut Call<'_>) -> Result<Vec<Value>, RowError> {
             }
         }))
     };
+
     let rows: Vec<Value> = (0..1_u32 << present).map(row).collect();
     // They stay while other table functions run.
     rows.iter()

@@ -157,6 +157,7 @@ fn errors_name_what_would_fit() {
     );
     assert!(error("JSON_EXTRACT('a')").ends_with("Did you mean EXTRACTJSONFIELD?"));
     assert!(error("UPER('a')").ends_with("Did you mean UPPER?"));
+
     let rejected = error("LEN(1)");
     assert!(rejected.starts_with(
         "Function 'LEN' does not accept parameters (INTEGER).\nValid alternatives are:\n"

@@ -87,6 +87,7 @@ impl<'a> Url<'a> {
             )
             .into());
         }
+
         let split = |text: &'a str, mark| match text.split_once(mark) {
             Some((before, behind)) => (before, Some(behind)),
             None => (text, None),
@@ -103,6 +104,7 @@ impl<'a> Url<'a> {
             Some((scheme, rest)) => (Some(scheme), rest),
             None => (None, rest),
         };
+
         let Some(rest) = rest.strip_prefix("//") else {
             return Ok(Self {
                 scheme,
@@ -113,6 +115,7 @@ impl<'a> Url<'a> {
                 fragment,
             });
         };
+
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let server = authority
             .rsplit_once('@')

@@ -126,16 +126,19 @@ impl Functions {
             return Err(Error::new(format!("{name} is a built-in function."))
                 .advise("Choose another name."));
         }
+
         let mut changed = self.clone();
         if !changed.apply(statement.clone())? {
             return Ok(None);
         }
+
         if changed.own.values().map(|it| it.forms.len()).sum::<usize>() > MAX_OVERLOADS {
             return Err(
                 Error::new(format!("There are {MAX_OVERLOADS} functions already."))
                     .advise("Drop one."),
             );
         }
+
         for caller in changed.callers_of(name) {
             for definition in changed
                 .own
@@ -162,6 +165,7 @@ impl Functions {
         if !definition.is_aggregate() {
             return compile_definition(definition, &scope).map(drop);
         }
+
         if self
             .needed_by(&definition.name)
             .iter()
@@ -186,6 +190,7 @@ impl Functions {
             .map(|it| it.forms.clone())
             .unwrap_or_default();
         let before = forms.len();
+
         match statement {
             FunctionStatement::Create {
                 or_replace,
@@ -198,6 +203,7 @@ impl Functions {
                     .map(|it| pattern(&it.kind))
                     .collect();
                 forms.retain(|form| !form.takes(&kinds));
+
                 if forms.len() < before && !or_replace {
                     let exists = Error::new(format!(
                         "The function {name} already exists for these types."
@@ -208,6 +214,7 @@ impl Functions {
                         Err(exists.advise("Use CREATE OR REPLACE."))
                     };
                 }
+
                 if before > 0 && self.is_aggregate(&name) != definition.is_aggregate() {
                     return Err(Error::new(format!(
                         "{name} cannot be both a function and an aggregate."
@@ -230,6 +237,7 @@ impl Functions {
                 }
             }
         }
+
         self.own.remove(&name);
         if !forms.is_empty() {
             let described = |it: &Arc<Definition>| match &it.owner {
@@ -256,6 +264,7 @@ impl Functions {
             .collect();
         let mut names = vec![name];
         let mut next = 0;
+
         while let Some(called) = names.get(next).copied() {
             let callers = others.extract_if(.., |(_, calls)| {
                 calls.iter().any(|it| it.eq_ignore_ascii_case(called))
@@ -282,6 +291,7 @@ impl Functions {
             }
             next += 1;
         }
+
         functions
             .into_iter()
             .flat_map(Function::definitions)

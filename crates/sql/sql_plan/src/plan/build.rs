@@ -149,6 +149,7 @@ impl Planner<'_> {
             }
             _ => return Ok(None),
         };
+
         let mut plan = Plan {
             statement_text: parsed.statement.to_string(),
             ddl_command,
@@ -157,6 +158,7 @@ impl Planner<'_> {
         if let Some(command) = &plan.ddl_command {
             self.catalogue.clone().apply(command)?;
         }
+
         self.check_replacement(&plan)?;
         if let Some(query) = &mut plan.query_plan {
             query.physical_plan.pin(self.functions)?;
@@ -172,6 +174,7 @@ impl Planner<'_> {
         let Some(old) = self.catalogue.source(&new.source_name) else {
             return Ok(());
         };
+
         if plan
             .query_plan
             .as_ref()
@@ -182,6 +185,7 @@ impl Planner<'_> {
                 old.name
             )));
         }
+
         if old.read_only {
             let kind = old.kind.to_string().to_lowercase();
             let message = format!(
@@ -190,6 +194,7 @@ impl Planner<'_> {
             );
             return Err(Error::new(message));
         }
+
         if old.timestamp == new.timestamp_column {
             return Ok(());
         }
@@ -207,6 +212,7 @@ impl Planner<'_> {
                 )
             }))
         };
+
         let reason = old.not_upgradeable(
             "timestampColumn",
             &shown(&old.timestamp),
@@ -234,12 +240,14 @@ impl Planner<'_> {
             .catalogue
             .source(&create.name)
             .is_some_and(|old| old.read_only);
+
         if create.or_replace && (create.read_only || was_read_only) {
             return Err(Error::new(format!(
                 "Cannot add {kind} '{}': CREATE OR REPLACE is not supported on source {kind}s.",
                 create.name
             )));
         }
+
         let columns = self.columns(create)?;
         let key_format = properties
             .key_format
@@ -260,6 +268,7 @@ impl Planner<'_> {
                 ));
             }
         };
+
         for (name, id, format) in [
             ("KEY", properties.key_schema_id, &key_format),
             ("VALUE", properties.value_schema_id, &value_format),
@@ -274,6 +283,7 @@ impl Planner<'_> {
                     format.format
                 )));
             }
+
             // Columns that come from the registry have no place in the statement.
             let is_declared = |column: &&Column| column.at.0 != Position::default();
             let mut declared = create.columns.iter().filter(is_declared);
@@ -284,12 +294,14 @@ impl Planner<'_> {
                 return Err(Error::new(message));
             }
         }
+
         let key_format = key_format.with_key_name(&create.name);
         let schema = Schema::of(columns);
         let topic = properties.topic.clone().ok_or_else(|| {
             Error::new("Missing required property \"KAFKA_TOPIC\" which has no default value.")
         })?;
         let no_key = schema.key().next().is_none();
+
         if schema.value().next().is_none() && value_format.format != Format::None {
             if value_format.format.infers_schema() && (create.kind == SourceKind::Stream || !no_key)
             {
@@ -301,20 +313,24 @@ impl Planner<'_> {
                 return Err(Error::new("No columns supplied."));
             }
         }
+
         if no_key && create.kind == SourceKind::Table && key_format.format.infers_schema() {
             return Err(Error::new(format!(
                 "Schema for message keys on topic '{topic}' does not exist in the Schema Registry."
             )));
         }
+
         if no_key && create.kind == SourceKind::Table {
             return Err(Error::new(
                 "Tables require a PRIMARY KEY. Please define the PRIMARY KEY.",
             ));
         }
+
         if no_key && properties.window.is_some() {
             return Err(Error::new("Windowed sources require a key column."));
         }
         check_wrapping(&properties, value_format.format, &schema)?;
+
         let feature = properties
             .value_feature
             .or(self.settings.wrapping(value_format.format, &schema));
@@ -330,6 +346,7 @@ impl Planner<'_> {
             formats.check_encodings(&schema)?;
             (formats.key_features, formats.value_features) = (Vec::new(), Vec::new());
         }
+
         let is_source = create.read_only || formats.value_format.is_debezium();
         formats.check(&schema)?;
         let formats = formats.continuing(
@@ -367,6 +384,7 @@ impl Planner<'_> {
                 );
                 return wrong(message);
             }
+
             match (&column.role, create.kind) {
                 (ColumnRole::Key, SourceKind::Table) => {
                     let at = column.at;
@@ -382,6 +400,7 @@ impl Planner<'_> {
                 }
                 _ => {}
             }
+
             if columns.iter().any(|known| known.name == column.name) {
                 return wrong(format!("Duplicate column names: {name}"));
             }
@@ -389,6 +408,7 @@ impl Planner<'_> {
                 .catalogue
                 .resolved(&column.kind)
                 .map_err(|error| error.at(column.at))?;
+
             match &column.role {
                 ColumnRole::Headers(Some(key)) if kind != SqlType::Bytes => {
                     return wrong(format!(
@@ -404,6 +424,7 @@ impl Planner<'_> {
                 }
                 _ => {}
             }
+
             columns.push(Column {
                 kind,
                 ..column.clone()
@@ -430,6 +451,7 @@ impl Planner<'_> {
             return Err(Error::new(format!("{kind} {name} does not exist."))
                 .hint(self.catalogue.near(name)));
         };
+
         if source.kind != kind {
             return Err(Error::new(format!(
                 "Incompatible data source type is {}, but statement was DROP {}",
@@ -438,6 +460,7 @@ impl Planner<'_> {
             ))
             .hint(Some(format!("Use DROP {} {name};", source.kind))));
         }
+
         Ok(Some(DdlCommand::DropSource {
             source_name: name.to_owned(),
         }))
@@ -453,6 +476,7 @@ impl Planner<'_> {
             return Err(Error::new(format!("Source {name} does not exist."))
                 .hint(self.catalogue.near(name)));
         };
+
         let lower = source.kind.to_string().to_lowercase();
         if source.kind != kind {
             return Err(Error::new(format!(
@@ -460,16 +484,19 @@ impl Planner<'_> {
                 source.kind
             )));
         }
+
         if source.read_only {
             return Err(Error::new(format!(
                 "Cannot alter {lower} '{name}': ALTER operations are not supported on source {lower}s."
             )));
         }
+
         if source.derived {
             return Err(Error::new(
                 "ALTER command is not supported for CREATE ... AS statements.",
             ));
         }
+
         let mut columns = Schema::default();
         for (column, column_kind) in added {
             if is_system_column(column) {
@@ -484,6 +511,7 @@ impl Planner<'_> {
                 ColumnRole::Value,
             );
         }
+
         Ok(DdlCommand::AlterSource {
             source_name: name.to_owned(),
             ksql_type: kind.to_string(),
@@ -530,6 +558,7 @@ pub(super) fn timestamp(
         );
         return Err(Error::new(message).suggest(near));
     };
+
     let format = properties.timestamp_format.clone();
     match (&column.kind, &format) {
         (SqlType::Bigint | SqlType::Timestamp, None) | (SqlType::String, Some(_)) => {}
@@ -553,6 +582,7 @@ pub(super) fn timestamp(
             )));
         }
     }
+
     if let Some(format) = &format {
         crate::eval::DatePattern::new(format).map_err(|error| {
             Error::new(format!(
@@ -560,6 +590,7 @@ pub(super) fn timestamp(
             ))
         })?;
     }
+
     Ok(Some(TimestampColumn {
         column: name.clone(),
         format,

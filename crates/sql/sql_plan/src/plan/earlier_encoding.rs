@@ -39,6 +39,7 @@ fn mark_steps(step: &mut Step, sink: Option<&Schema>) {
         (Step::StreamSink(it) | Step::TableSink(it), Some(schema)) => mark(&mut it.formats, schema),
         _ => {}
     }
+
     step.parts_mut()
         .1
         .into_iter()
@@ -56,6 +57,7 @@ fn mark(formats: &mut Formats, schema: &Schema) {
             .properties
             .insert(EARLIER_ENCODING.to_owned(), "true".to_owned());
     }
+
     if is_whole_avro_bytes(&formats.value_format, &formats.value_features, &values) {
         formats
             .value_format

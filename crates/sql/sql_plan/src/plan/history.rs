@@ -71,6 +71,7 @@ fn final_filter(plan: &Step) -> Option<&FilterStep> {
     let Step::TableFilter(last) = &*select.source else {
         return None;
     };
+
     let filter = select
         .source
         .earlier_rows()
@@ -94,8 +95,10 @@ fn sent_rows(plan: &Step) -> Option<Expression> {
         },
         _ => last.filter_expression.clone(),
     };
+
     let mut parts = 0;
     condition.walk(&mut |_| parts += 1);
+
     // The store of a table may lack ROWTIME, and a function without arguments reads the clock or is random.
     let is_unrepeatable = condition.any(&|part| match part {
         Expression::Column { name, .. } => name == "ROWTIME",

@@ -19,17 +19,20 @@ pub(super) fn check(catalogue: &Catalogue, insert: &InsertValues) -> Result<()> 
         let message = format!("Cannot {action} an unknown stream/table: {}", quoted(name));
         return Err(Error::new(message).hint(catalogue.near(name)));
     };
+
     if source.window.is_some() {
         return Err(Error::new(format!(
             "Cannot {action} windowed stream/table!"
         )));
     }
+
     if source.read_only {
         return Err(Error::new(format!(
             "Cannot {action} read-only {}: {name}",
             source.kind.to_string().to_lowercase()
         )));
     }
+
     match rows {
         InsertedRows::Values(rows) => check_columns(source, &insert.columns, &rows),
         InsertedRows::Tombstones(_) if source.kind == SourceKind::Stream => Err(Error::new(
@@ -57,6 +60,7 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
         ))
         .advise("Name the other columns behind the stream or table."));
     }
+
     let failed = |reason: String| {
         Error::new(format!(
             "Failed to insert values into '{}'. {reason}",
@@ -68,6 +72,7 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
     } else {
         columns.len()
     };
+
     if let Some(row) = rows.iter().find(|row| row.len() != expected) {
         let names = columns
             .iter()
@@ -84,6 +89,7 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
                 "Expected number columns and values to match: [{names}], [{values}]"
             )));
         }
+
         let error = failed(format!(
             "Expected a value for each column. Expected Columns: []. Got [{values}]"
         ));
@@ -92,6 +98,7 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
             source.schema
         ))));
     }
+
     for (index, column) in columns.iter().enumerate() {
         if matches!(column.as_str(), "ROWPARTITION" | "ROWOFFSET") {
             return Err(failed(format!(
@@ -99,11 +106,13 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
                 quoted(column)
             )));
         }
+
         if column != "ROWTIME" && source.schema.column(column).is_none() {
             let near = nearest(column, source.schema.0.iter().map(|it| it.name.as_str()));
             let error = failed(format!("Column name {} does not exist.", quoted(column)));
             return Err(error.suggest(near));
         }
+
         if columns[..index].contains(column) {
             return Err(failed(format!(
                 "Column name {} is given twice.",

@@ -112,6 +112,7 @@ impl Step {
                 *expression = expression.with_names(&mut rename);
             }
         });
+
         if bytes > MAX_PINNED_BYTES {
             let message = format!(
                 "The definitions for all calls of this query have more than {MAX_PINNED_BYTES} bytes."

@@ -110,6 +110,7 @@ fn result(
             && alias.source.kind == SourceKind::Table
             && alias.source.window.is_some()
     };
+
     if depth > 0 || query.group_by.is_some() || query.has_over() {
         for (index, alias) in names
             .sources
@@ -120,6 +121,7 @@ fn result(
             *alias = subquery::named(windows::stored_windows(alias), &alias.name, index);
         }
     }
+
     if names.sources.iter().any(windowed_table) {
         let hint = "Read the table in a subquery: (SELECT * FROM name). Its WINDOWSTART is a key column there.";
         // A join of sources with different windows has a message of its own.
@@ -160,6 +162,7 @@ fn planned(
             "Suppression is currently disabled. You can enable it by setting ksql.suppress.enabled to true",
         ));
     }
+
     let outcome = clauses(planner, query, names, sink)?;
     if outcome.stage.step.height() > MAX_PLAN_HEIGHT {
         return Err(Error::new(format!(
@@ -167,6 +170,7 @@ fn planned(
         ))
         .advise("Split it into several queries with CREATE ... AS SELECT."));
     }
+
     if names.depth == 0 {
         check_topics(planner, query)?;
     }
@@ -306,6 +310,7 @@ fn drop_unread(selected: &mut Vec<SelectedColumn>, query: &Query, key: &Key, nam
     let Some(read) = names.options.read.as_ref().filter(|_| has_operator) else {
         return;
     };
+
     let own = options::column_names(query);
     selected.retain(|column| {
         let Expression::Column { name, .. } = &column.expression else {
@@ -351,12 +356,14 @@ fn names(
         || query.group_by.is_some()
         || query.has_over()
         || windows::table_function(query).is_some();
+
     // ksqlDB refuses a join of a source with itself, and has only joins on one equality.
     let is_ksqldbs = |join: &crate::text::Join| {
         matches!(join.on, Expression::Comparison { .. })
             && (join.within.is_some() || !options.has_retention)
     };
     let mut sources: Vec<Alias> = Vec::new();
+
     for relation in query.relations() {
         let alias = if let Some(queries) = relation.subquery() {
             let rows = subquery::planned(
@@ -385,6 +392,7 @@ fn names(
                     .at(relation.at)
                     .hint(planner.catalogue.near(&relation.name)));
             };
+
             if sources
                 .iter()
                 .any(|known| known.subquery.is_none() && known.source.name == source.name)
@@ -392,12 +400,14 @@ fn names(
             {
                 return Err(self_join(&source.name, sources.len()));
             }
+
             Alias {
                 name: relation.alias.clone(),
                 source: Arc::clone(source),
                 subquery: None,
             }
         };
+
         if sources.iter().any(|known| known.name == alias.name) {
             let message = format!(
                 "{}: Two sources have the name {}. Give each its own alias.",
@@ -407,6 +417,7 @@ fn names(
         }
         sources.push(alias);
     }
+
     Ok(Names {
         sources,
         shows_windows: false,
@@ -442,6 +453,7 @@ fn source_stage(alias: &Alias, context: &str) -> Stage {
             .then(|| source.formats.clone()),
         force_changelog: None,
     };
+
     let step = match (source.kind, source.window.is_some()) {
         _ if let Some(subquery) = &alias.subquery => subquery.step.clone(),
         (SourceKind::Stream, false) => Step::StreamSource(step),

@@ -23,6 +23,7 @@ impl Sorting {
         if query.emit.is_some() {
             return Err(unsorted());
         }
+
         let column = |(index, key): (usize, &SortKey)| {
             key.clone()
                 .into_column(format!("{SORT_COLUMN_PREFIX}{index}"))

@@ -33,6 +33,7 @@ impl Step {
                 state
             });
         }
+
         Some(match self {
             Self::TableSource(_) | Self::TableSourceV1(_) | Self::TableSelectKey(_) => {
                 "at most 1 row for each key of the table".to_owned()

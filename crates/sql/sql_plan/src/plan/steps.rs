@@ -49,6 +49,7 @@ impl<'de> Deserialize<'de> for SelectExpression {
         let text = String::deserialize(deserializer)?;
         let invalid =
             || de::Error::custom(format!("{text} is not of the form `expression AS name`"));
+
         // A quoted name can have the word, too. Only the whole name has its backticks in pairs.
         let mut splits = text
             .rmatch_indices(" AS ")

@@ -65,6 +65,7 @@ fn a_plan_is_ksqldbs_json() {
             "queryId": "CSAS_BIG_1"
         }
     }"#;
+
     let expected: serde_json::Value = serde_json::from_str(expected).unwrap();
     assert_eq!(serde_json::to_value(plan.unwrap()).unwrap(), expected);
 }
@@ -135,6 +136,7 @@ fn a_source_that_a_query_reads_cannot_be_dropped() {
         writes: None,
     };
     catalogue.start_query("CSAS_X_1", uses);
+
     let dropped = plan(&format!("{ORDERS} DROP STREAM orders;"))
         .unwrap()
         .ddl_command

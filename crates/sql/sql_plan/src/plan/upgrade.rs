@@ -63,6 +63,7 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
     let old = active(old);
     let new = active(new);
     let is_join = old.inputs().len() > 1 && old.union_inputs().is_none();
+
     // A plain table needs only the old columns of its stored rows, which Protobuf always finds.
     let is_table = matches!(old, Step::TableSource(it) | Step::TableSourceV1(it) if it.formats.value_format.format == Format::Delimited);
     let stores_rows = is_join || is_table || matches!(old, Step::TableAggregate(_));
@@ -76,6 +77,7 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
             "Its stored rows of {topic} are {format}, and cannot get further columns."
         )));
     }
+
     for (index, (was, is)) in old.inputs().into_iter().zip(new.inputs()).enumerate() {
         let has_subquery = was
             .steps()
@@ -104,6 +106,7 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
             }
             _ => None,
         };
+
         if let Some(reason) = reason.filter(|_| computations(was) != computations(is)) {
             return Err(not_upgradeable(reason));
         }
@@ -172,6 +175,7 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
     if is_passive(step) {
         return compare(other, inputs[0]);
     }
+
     let wanted = properties(step)?;
     let other = if inputs.is_empty() {
         source_below(other, step)?
@@ -187,6 +191,7 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
     if class(step) != class(other) {
         return Err(differs("class", &java_class(step), &java_class(other)));
     }
+
     for ((name, value), (_, other)) in wanted.iter().zip(properties(other)?) {
         if *value != other && step.operator().is_some() {
             return Err(not_upgradeable(&format!(
@@ -198,6 +203,7 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
             return Err(differs(name, value, &other));
         }
     }
+
     inputs
         .into_iter()
         .zip(other.inputs())
@@ -353,6 +359,7 @@ fn window(aggregate: &AggregateStep) -> Result<String> {
         }
         WindowShape::Session { gap } => format!("gap {}", gap.milliseconds()),
     };
+
     let grace = window
         .grace
         .unwrap_or(Span {
@@ -423,6 +430,7 @@ fn keep_aggregate(old: &Step, new: &mut Step) {
             .into_iter()
             .for_each(|new| keep_aggregate(old, new));
     }
+
     for (old, new) in old.inputs().into_iter().zip(new.parts_mut().1) {
         keep_aggregate(old, new);
     }
@@ -432,9 +440,11 @@ fn keep_aggregate(old: &Step, new: &mut Step) {
     else {
         return;
     };
+
     let (Some(old_rows), Some(new_rows)) = (prepared(was), prepared(is)) else {
         return;
     };
+
     // A subquery may have lost or changed one of the old columns.
     let columns = |rows: &Step| {
         list(
@@ -444,6 +454,7 @@ fn keep_aggregate(old: &Step, new: &mut Step) {
                 .map(|it| expanded(&it.expression, rows)),
         )
     };
+
     let is_provided = |name: &str| provides(&new_rows.source, name);
     let is_same = functions(was) == functions(is)
         && properties(&was.source).ok() == properties(&is.source).ok()
@@ -453,6 +464,7 @@ fn keep_aggregate(old: &Step, new: &mut Step) {
             .iter()
             .flat_map(|it| it.expression.column_names())
             .all(is_provided);
+
     if is_same {
         let rows = new_rows.source.clone();
         let mut kept = was.clone();

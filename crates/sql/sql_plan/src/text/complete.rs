@@ -29,6 +29,7 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
     let statement = split(before).unfinished.unwrap_or_default();
     let expected = expected(statement);
     let mut found: Vec<String> = keywords(&expected).map(str::to_owned).collect();
+
     if expected.contains(&"IDENTIFIER") {
         // The parser has accepted the statement's number of tokens.
         let words: Vec<Token<'_>> = tokens(statement).collect();
@@ -36,6 +37,7 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
         let of_source = [
             "FROM", "JOIN", "INTO", "DESCRIBE", "STREAM", "TABLE", "EXISTS", "EXTENDED",
         ];
+
         if previous.is_some_and(|word| of_source.iter().any(|known| word.is(known))) {
             found.extend(sources.iter().map(|source| quoted_if_needed(&source.name)));
         } else {
@@ -56,6 +58,7 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
             found.extend(functions.iter().map(|name| format!("{name}(")));
         }
     }
+
     found.retain(|word| {
         let fits = word
             .get(..begun.len())

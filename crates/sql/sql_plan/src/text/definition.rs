@@ -111,6 +111,7 @@ impl Definition {
                 }))
             })
         }
+
         for kind in self
             .parameters
             .iter_mut()
@@ -119,6 +120,7 @@ impl Definition {
         {
             *kind = resolve(kind)?;
         }
+
         match &mut self.implementation {
             Implementation::Sql(body) => *body = in_casts(body, resolve)?,
             Implementation::Wasm(_) => {}
@@ -177,6 +179,7 @@ impl Definition {
             "CREATE {replace}{kind} {exists}{name}({parameters}) RETURNS {} ",
             self.returns
         )?;
+
         match &self.implementation {
             Implementation::Sql(body) => write!(f, "RETURN {body};"),
             Implementation::Wasm(Export { module, hash, name }) => {
@@ -247,6 +250,7 @@ impl fmt::Display for FunctionStatement {
                     words(if_exists, "IF EXISTS "),
                     quoted_if_needed(name)
                 )?;
+
                 if let Some(kinds) = parameters {
                     write!(
                         f,
@@ -315,11 +319,13 @@ impl Parser<'_> {
         if !is_drop {
             self.need("CREATE")?;
         }
+
         let or_replace = !is_drop && self.take_all(&["OR", "REPLACE"]);
         let is_aggregate = self.take("AGGREGATE");
         if !is_aggregate {
             self.need("FUNCTION")?;
         }
+
         let is_conditional = self.take_all(if is_drop {
             &["IF", "EXISTS"]
         } else {
@@ -327,6 +333,7 @@ impl Parser<'_> {
         });
         let token = self.peek();
         let name = self.name()?.to_uppercase();
+
         if name.is_empty()
             || !name
                 .bytes()
@@ -338,6 +345,7 @@ impl Parser<'_> {
             );
             return Err(self.wrong(token.at, message));
         }
+
         if is_drop {
             let parameters = if self.take("(") {
                 Some(self.optional_list(")", Self::sql_type)?)
@@ -350,6 +358,7 @@ impl Parser<'_> {
                 parameters,
             });
         }
+
         let parameters = self.function_parameters(is_aggregate)?;
         self.need("RETURNS")?;
         let returns = self.sql_type()?;
@@ -382,12 +391,14 @@ impl Parser<'_> {
             })
         })?;
         let least = usize::from(is_aggregate);
+
         if !(least..=MAX_PARAMETERS).contains(&parameters.len()) {
             return Err(self.wrong(
                 at,
                 format!("The function must have {least} to {MAX_PARAMETERS} parameters."),
             ));
         }
+
         for (index, Field { name, .. }) in parameters.iter().enumerate() {
             if parameters[..index].iter().any(|it| it.name == *name)
                 || (is_aggregate && name == STATE)
@@ -403,6 +414,7 @@ impl Parser<'_> {
             self.need("RETURN")?;
             return self.expression().map(Implementation::Sql);
         }
+
         self.need("WASM")?;
         self.need("AS")?;
         let reference = self.string()?;
@@ -427,6 +439,7 @@ impl Parser<'_> {
         let lacks = |steps: &[(&str, Expression)], step: &str| {
             steps.iter().all(|(known, _)| *known != step)
         };
+
         while self.take(",") {
             let Some(step) = STEPS
                 .into_iter()
@@ -436,6 +449,7 @@ impl Parser<'_> {
                     .unexpected()
                     .advise("Write each of INITIAL, ADD, REMOVE, MERGE and RESULT at most once."));
             };
+
             self.need("=")?;
             let inputs = Definition::inputs_of(step, &state, parameters);
             let body = match self.expression()? {
@@ -459,6 +473,7 @@ impl Parser<'_> {
             };
             steps.push((step, body));
         }
+
         self.need(")")?;
         if lacks(&steps, "INITIAL") || lacks(&steps, "ADD") {
             return Err(self.wrong(
@@ -466,6 +481,7 @@ impl Parser<'_> {
                 "An aggregate needs INITIAL and ADD.".to_owned(),
             ));
         }
+
         if lacks(&steps, "RESULT") {
             steps.push(("RESULT", Expression::column(STATE)));
         }

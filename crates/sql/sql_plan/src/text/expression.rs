@@ -77,6 +77,7 @@ impl Parser<'_> {
             self.grow(self.height)?;
             return Ok(Expression::Not(Box::new(value)));
         }
+
         let number = self.peek_at(1).is_number();
         let negative = self.peek().is("-");
         if (negative && !number) || self.peek().is("+") {
@@ -100,10 +101,12 @@ impl Parser<'_> {
         if level == PREDICATE {
             return self.predicate(*left);
         }
+
         let token = self.advance();
         let at = Location(token.at);
         let right = Box::new(self.operators(level + 1)?);
         self.grow(height.max(self.height))?;
+
         let operator = match token.text {
             "+" => Arithmetic::Add,
             "-" => Arithmetic::Subtract,
@@ -148,6 +151,7 @@ impl Parser<'_> {
             ">=" => Some(Comparison::GreaterOrEqual),
             _ => None,
         };
+
         if let Some(operator) = comparison {
             self.advance();
             let right = Box::new(self.value()?);
@@ -159,6 +163,7 @@ impl Parser<'_> {
                 at,
             });
         }
+
         let is = self.take("IS");
         let not = self.take("NOT");
         let words = if is {
@@ -273,6 +278,7 @@ impl Parser<'_> {
                 break;
             }
         }
+
         if self.peek().is("AT") {
             let message = "AT TIME ZONE is not supported.".to_owned();
             return Err(self
@@ -302,6 +308,7 @@ impl Parser<'_> {
             }
             _ => {}
         }
+
         match token.text.to_ascii_uppercase().as_str() {
             _ if token.kind != Kind::Word => self.named(),
             "NULL" => Ok(self.constant(Expression::Null)),
@@ -390,6 +397,7 @@ impl Parser<'_> {
             Some(Box::new(self.value()?))
         };
         height = height.max(self.height);
+
         let mut branches = Vec::new();
         while self.take("WHEN") {
             let condition = self.expression()?;
@@ -399,6 +407,7 @@ impl Parser<'_> {
             height = height.max(self.height);
             branches.push(Branch { condition, result });
         }
+
         if branches.is_empty() {
             return Err(self.unexpected());
         }
@@ -472,6 +481,7 @@ impl Parser<'_> {
             self.advance();
             return self.call(name, at).and_then(|call| self.over(call));
         }
+
         if self.peek().kind == Kind::String {
             let kind = match name.as_str() {
                 "DATE" => SqlType::Date,
@@ -486,6 +496,7 @@ impl Parser<'_> {
             let value = Box::new(Expression::String(self.advance().unquoted()));
             return Ok(Expression::Cast { value, kind });
         }
+
         if self.take(".") {
             let column = self.name()?;
             self.qualifiers.push((name.clone(), token.at));
@@ -495,6 +506,7 @@ impl Parser<'_> {
                 at,
             });
         }
+
         if self.parameters.contains(&name) {
             return Ok(Expression::Parameter(name));
         }
@@ -512,12 +524,14 @@ impl Parser<'_> {
                 "The name of a function cannot contain a definition.".to_owned(),
             ));
         }
+
         if matches!(name.as_str(), "COUNT" | "MIN" | "MAX") && self.peek().is("DISTINCT") {
             self.advance();
             if name == "COUNT" {
                 "COUNT_DISTINCT_EXACT".clone_into(&mut name);
             }
         }
+
         if self.peek().is("*") && self.peek_at(1).is(")") {
             self.advance();
         }
@@ -564,6 +578,7 @@ impl Parser<'_> {
             vec![self.name()?]
         };
         self.need("=>")?;
+
         let at = self.peek().at;
         for parameter in &parameters {
             if !self.parameters.insert(parameter.clone()) {
@@ -573,10 +588,12 @@ impl Parser<'_> {
                 return Err(self.wrong(at, message));
             }
         }
+
         let body = Box::new(self.expression()?);
         for parameter in &parameters {
             self.parameters.remove(parameter);
         }
+
         self.grow(self.height)?;
         Ok(Expression::Lambda { parameters, body })
     }
@@ -639,6 +656,7 @@ fn level(token: Token<'_>, behind: Token<'_>) -> Option<u8> {
             () => None,
         };
     }
+
     match token.text {
         _ if token.kind != Kind::Symbol => None,
         "=" | "<>" | "!=" | "<" | "<=" | ">" | ">=" => Some(PREDICATE),

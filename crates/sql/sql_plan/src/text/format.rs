@@ -19,6 +19,7 @@ fn without_semicolon(statement: &Statement) -> String {
     if let Some(view) = statement.as_view() {
         return view.to_string();
     }
+
     if let Some((id, principal)) = statement.as_owner_change() {
         return format!(
             "ALTER QUERY {} OWNER TO {}",
@@ -26,6 +27,7 @@ fn without_semicolon(statement: &Statement) -> String {
             string(principal)
         );
     }
+
     match statement {
         Statement::Query(it) => query(it),
         Statement::List(listing) => list(*listing),
@@ -336,10 +338,12 @@ pub(super) fn query(query: &Query) -> String {
             select_item(&mut text, item);
         }
     }
+
     let _ = write!(text, "\nFROM {}", relation(&query.from));
     for it in &query.joins {
         join_clause(&mut text, it);
     }
+
     optional(&mut text, "\nWINDOW ", query.window.as_ref());
     optional(&mut text, "\nWHERE ", query.filter.as_ref());
     let keys = |keys: &Vec<Expression>| {
@@ -360,11 +364,13 @@ pub(super) fn query(query: &Query) -> String {
         let start = if position == 0 { "\nORDER BY" } else { "," };
         let _ = write!(text, "{start} {key}");
     }
+
     match query.emit {
         Some(Emit::Changes) => text.push_str("\nEMIT CHANGES"),
         Some(Emit::Final) => text.push_str("\nEMIT FINAL"),
         None => {}
     }
+
     optional(&mut text, "\nLIMIT ", query.limit);
     text
 }
@@ -586,12 +592,14 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
                 text.push(' ');
                 expression(text, operand);
             }
+
             for branch in branches {
                 text.push_str(" WHEN ");
                 expression(text, &branch.condition);
                 text.push_str(" THEN ");
                 expression(text, &branch.result);
             }
+
             if let Some(otherwise) = otherwise {
                 text.push_str(" ELSE ");
                 expression(text, otherwise);

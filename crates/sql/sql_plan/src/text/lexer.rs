@@ -112,6 +112,7 @@ pub(super) fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
             };
             return (!std::mem::replace(&mut has_ended, true)).then_some(end);
         }
+
         let start = cursor.offset;
         let at = cursor.at;
         let (kind, length) = token(&text[start..]);
@@ -223,6 +224,7 @@ fn number(rest: &str) -> (Kind, usize) {
         kind = Kind::Decimal;
         end = digits(end + 1);
     }
+
     if matches!(bytes.get(end), Some(b'e' | b'E')) {
         let sign = usize::from(matches!(bytes.get(end + 1), Some(b'+' | b'-')));
         let exponent = digits(end + 1 + sign);
@@ -230,6 +232,7 @@ fn number(rest: &str) -> (Kind, usize) {
             (kind, end) = (Kind::Float, exponent);
         }
     }
+
     let name = name_length(rest);
     if name > end {
         (Kind::DigitName, name)

@@ -86,6 +86,7 @@ fn nearest_of<'a>(word: &str, candidates: &mut dyn Iterator<Item = &'a str>) -> 
     if word.len() > 64 {
         return None;
     }
+
     let near = candidates.filter_map(|candidate| {
         let other = upper(candidate);
         let differs = other.len().abs_diff(word.len()) <= allowed && other != word;

@@ -275,6 +275,7 @@ impl<'a> Parser<'a> {
                 ),
             ));
         }
+
         if Self::is_name(token) {
             self.advance();
             return Ok(if token.kind == Kind::QuotedName {
@@ -285,6 +286,7 @@ impl<'a> Parser<'a> {
                 token.text.to_ascii_uppercase()
             });
         }
+
         self.expect("IDENTIFIER");
         let word = token.text;
         if token.kind != Kind::Word || !Self::is_name(self.peek_at(1)) {
@@ -293,6 +295,7 @@ impl<'a> Parser<'a> {
         if let Some(error) = self.unsupported_feature() {
             return Err(error);
         }
+
         let detail = format!(
             "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as an identifier by \
              escaping it as '{word}' "
@@ -401,6 +404,7 @@ impl<'a> Parser<'a> {
         };
         let mut names: Vec<String> = expected.iter().map(|name| display_name(name)).collect();
         names.cold_sort();
+
         // ksqlDB leaves the line empty when much would have fitted.
         let expecting = match names.as_slice() {
             [only] => format!("Expecting {only}"),
@@ -410,6 +414,7 @@ impl<'a> Parser<'a> {
         if let Some(error) = self.unsupported_feature().filter(|_| expecting.is_empty()) {
             return error;
         }
+
         self.syntax_error(&expecting)
             .hint(self.hint(token, expected))
     }
@@ -455,6 +460,7 @@ impl<'a> Parser<'a> {
                 quote => format!("The quote {quote} is never closed."),
             });
         }
+
         let is_behind_source = |distance: usize| {
             self.cursor
                 .checked_sub(distance)
@@ -465,6 +471,7 @@ impl<'a> Parser<'a> {
         {
             return Some("Write the name in backticks, as in `my-topic`.".to_owned());
         }
+
         if token.kind == Kind::End && expected.contains(&";") {
             return Some("A statement must end with a semicolon.".to_owned());
         }
@@ -473,6 +480,7 @@ impl<'a> Parser<'a> {
         {
             return Some(format!("Did you mean {near}?"));
         }
+
         // `SELECT A FORM B`: the misspelled keyword was read as a name, and the error shows behind it.
         let before = self
             .cursor

@@ -31,6 +31,7 @@ pub(super) fn qualified(mut query: Query, condition: &Expression) -> Query {
             _ => None,
         })
         .collect();
+
     let is_alias = |part: &Expression| matches!(part, Expression::Column { source: None, name, .. } if aliases.iter().any(|(_, alias)| alias == name));
     let at = query.at;
     let mut selected = aliases.clone();
@@ -48,6 +49,7 @@ pub(super) fn qualified(mut query: Query, condition: &Expression) -> Query {
         selected.push((part.clone(), name.clone()));
         Some(Expression::column(name))
     });
+
     let further = selected.into_iter().skip(aliases.len());
     query
         .select
@@ -56,6 +58,7 @@ pub(super) fn qualified(mut query: Query, condition: &Expression) -> Query {
             alias: Some(name),
             at,
         }));
+
     let alias = query.from.alias.clone();
     Query {
         filter: Some(filter),

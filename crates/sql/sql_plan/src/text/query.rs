@@ -11,6 +11,7 @@ impl Parser<'_> {
         self.need("SELECT")?;
         let select = self.separated(Self::select_item)?;
         self.need("FROM")?;
+
         let from = self.relation()?;
         let mut joins = Vec::new();
         loop {
@@ -29,6 +30,7 @@ impl Parser<'_> {
                 break;
             }
         }
+
         let window = if !self.at_named_windows() && self.take("WINDOW") {
             Some(self.window()?)
         } else {
@@ -84,6 +86,7 @@ impl Parser<'_> {
         if self.take("*") {
             return Ok(SelectItem::All { source: None, at });
         }
+
         if Self::is_name(self.peek()) && self.peek_at(1).is(".") && self.peek_at(2).is("*") {
             let source = self.name()?;
             self.advance();
@@ -94,12 +97,14 @@ impl Parser<'_> {
                 at,
             });
         }
+
         let value = self.expression()?;
         if self.peek().is("->") && self.peek_at(1).is("*") {
             self.advance();
             self.advance();
             return Ok(SelectItem::AllFields { base: value, at });
         }
+
         let alias = if self.take("AS") || Self::is_name(self.peek()) {
             Some(self.name()?)
         } else {
@@ -120,6 +125,7 @@ impl Parser<'_> {
         } else {
             return Ok(self.take("JOIN").then_some(JoinKind::Inner));
         };
+
         if kind != JoinKind::Inner {
             self.take("OUTER");
         }
@@ -134,6 +140,7 @@ impl Parser<'_> {
             time = Some(self.primary()?);
             self.alias(&mut right)?;
         }
+
         let within = if self.take("WITHIN") {
             Some(self.within()?)
         } else {
@@ -141,6 +148,7 @@ impl Parser<'_> {
         };
         let at = Location(self.peek().at);
         self.need("ON")?;
+
         let on = self.expression()?;
         let join = Join {
             kind,
@@ -166,6 +174,7 @@ impl Parser<'_> {
             let both = self.span()?;
             (both, both)
         };
+
         let grace = if self.take_all(&["GRACE", "PERIOD"]) {
             Some(self.span()?)
         } else {
@@ -185,10 +194,12 @@ impl Parser<'_> {
         for name in ["DAYS", "HOURS", "MINUTES", "SECONDS", "MILLISECONDS"] {
             self.expect(name);
         }
+
         let Some(unit) = unit else {
             return Err(self.unexpected());
         };
         self.advance();
+
         let span = Span { count, unit };
         // Sums of a few spans and a timestamp must not overflow.
         if i32::try_from(span.milliseconds() / TimeUnit::Days.milliseconds()).is_err() {
@@ -208,6 +219,7 @@ impl Parser<'_> {
         if named && shapes.iter().any(|shape| self.peek_at(1).is(shape)) {
             self.advance();
         }
+
         let shape = if self.take("TUMBLING") {
             self.need("(")?;
             self.need("SIZE")?;
@@ -228,6 +240,7 @@ impl Parser<'_> {
             self.need("(")?;
             WindowShape::Session { gap: self.span()? }
         };
+
         let mut retention = None;
         let mut grace = None;
         while self.take(",") {
@@ -240,6 +253,7 @@ impl Parser<'_> {
                 break;
             }
         }
+
         self.need(")")?;
         Ok(Window {
             shape,

@@ -33,6 +33,7 @@ pub fn split(text: &str) -> Script<'_> {
             rest = true;
         }
     }
+
     Script {
         statements,
         unfinished: rest.then(|| text[start..].trim()),
@@ -81,14 +82,17 @@ pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<St
             _ => continue,
         };
         result.push_str(&text[done..token.start]);
+
         // Two minus signs would begin a comment.
         if result.ends_with('-') && replacement.starts_with('-') {
             result.push(' ');
         }
+
         result.push_str(&replacement);
         check_length(&result)?;
         done = token.start + token.text.len();
     }
+
     result.push_str(&text[done..]);
     Ok(result)
 }
@@ -119,6 +123,7 @@ fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
         }
         _ => {}
     }
+
     let message = format!(
         "Illegal argument at {}. Identifier names cannot start with '@' and may only contain alphanumeric values and '_'. \
          Got: '{value}'",
@@ -157,6 +162,7 @@ fn inside(text: &str, variables: &BTreeMap<String, String>) -> Result<String, Er
             }
             None => result.push_str(&rest[..=end]),
         }
+
         check_length(&result)?;
         rest = &rest[end + 1..];
     }

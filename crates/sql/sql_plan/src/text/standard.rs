@@ -174,6 +174,7 @@ impl Parser<'_> {
         } else {
             token.text.to_owned()
         };
+
         if !length.contains(char::is_alphabetic) && self.peek().kind == Kind::Word {
             length = format!("{length} {}", self.advance().text);
             // Flink wants the number of digits, as in `DAY(3)`.
@@ -182,11 +183,13 @@ impl Parser<'_> {
                 self.need(")")?;
             }
         }
+
         if Interval::parse(&length).is_none() {
             return Err(self.wrong(at, format!("{at}: '{length}' is not an interval.")).advise(
                 "Write INTERVAL '5' MINUTE or INTERVAL '1 hour 30 minutes'. Months and years need an interval of their own.",
             ));
         }
+
         Ok(call(
             "INTERVAL",
             vec![text(&length.to_uppercase())],
@@ -212,6 +215,7 @@ impl Parser<'_> {
             };
             return Ok(Expression::Not(Box::new(differs)));
         }
+
         if word.is("SIMILAR") {
             self.need("TO")?;
         }
@@ -221,6 +225,7 @@ impl Parser<'_> {
         } else {
             None
         };
+
         if word.is("SIMILAR") {
             return Ok(call(
                 "SIMILAR_TO",
@@ -228,12 +233,14 @@ impl Parser<'_> {
                 at,
             ));
         }
+
         if escape.is_some_and(char::is_alphabetic) {
             return Err(self.wrong(
                 word.at,
                 "The escape character of ILIKE cannot be a letter.".to_owned(),
             ));
         }
+
         let [value, pattern] = [value, pattern].map(|part| Box::new(call("LCASE", vec![part], at)));
         Ok(Expression::Like {
             value,
@@ -283,10 +290,12 @@ impl Parser<'_> {
                 self.advance();
                 let first = self.value()?;
                 self.need(",")?;
+
                 let second = self.further_value()?;
                 if name == "TIMESTAMPDIFF" {
                     return Ok(Some(call(name, vec![text(unit), first, second], at)));
                 }
+
                 let combine = |left, operator, right| Expression::Arithmetic {
                     operator,
                     left: Box::new(left),
@@ -375,6 +384,7 @@ impl Parser<'_> {
             let mut first = self.expression()?;
             self.need(")")?;
             self.grow(height.max(self.height + 1))?;
+
             if SKIP_NULLS.split(' ').any(|known| known == name.as_str()) {
                 let result = if arguments.is_empty() {
                     Expression::Integer(1)

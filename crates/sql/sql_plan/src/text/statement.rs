@@ -18,6 +18,7 @@ impl Parser<'_> {
         if let Some(statement) = self.view_statement()? {
             return Ok(Statement::of_view(&statement));
         }
+
         match () {
             () if self.at_function_statement() => self.function_as_statement(),
             () if self.take("CREATE") => self.create(),
@@ -99,6 +100,7 @@ impl Parser<'_> {
                     kind: self.sql_type()?,
                 });
             }
+
             let sink = self.at("SINK");
             if (sink || self.peek().is("SOURCE")) && self.peek_at(1).is("CONNECTOR") {
                 self.advance();
@@ -114,10 +116,12 @@ impl Parser<'_> {
                 });
             }
         }
+
         let read_only = self.take("SOURCE");
         let Some(kind) = self.source_kind() else {
             return Err(self.no_such_statement());
         };
+
         let if_not_exists = self.if_not_exists();
         let name = self.name()?;
         let columns = if self.take("(") {
@@ -126,6 +130,7 @@ impl Parser<'_> {
             Vec::new()
         };
         let properties = self.with()?;
+
         if columns.is_empty() && !read_only && self.take("AS") {
             let query = self.query(true)?;
             return Ok(Statement::CreateAs(CreateAs {
@@ -137,6 +142,7 @@ impl Parser<'_> {
                 query,
             }));
         }
+
         let source = CreateSource {
             kind,
             or_replace,
@@ -202,6 +208,7 @@ impl Parser<'_> {
                 parser.name()?
             };
             parser.need("=")?;
+
             let value = parser.primary()?;
             match value {
                 Expression::Null
@@ -231,6 +238,7 @@ impl Parser<'_> {
                 query: self.query(true)?,
             });
         }
+
         let InsertValues {
             target,
             columns,
@@ -240,6 +248,7 @@ impl Parser<'_> {
         while self.take(",") {
             rows.push(self.row()?);
         }
+
         Ok(Statement::InsertValues(InsertValues::of_rows(
             target, columns, rows,
         )))
@@ -289,6 +298,7 @@ impl Parser<'_> {
                 name: self.name()?,
             });
         }
+
         if self.take("CONNECTOR") {
             let if_exists = self.if_exists();
             return Ok(Statement::DropConnector {
@@ -296,6 +306,7 @@ impl Parser<'_> {
                 name: self.name()?,
             });
         }
+
         let Some(kind) = self.source_kind() else {
             return Err(self.no_such_statement());
         };
@@ -422,10 +433,12 @@ impl Parser<'_> {
             self.need("TO")?;
             return Ok(Statement::owner_change(&id, self.string()?));
         }
+
         if self.take("SYSTEM") {
             let (name, value) = self.assignment()?;
             return Ok(Statement::AlterSystem { name, value });
         }
+
         let Some(kind) = self.source_kind() else {
             return Err(self.no_such_statement());
         };
@@ -454,12 +467,14 @@ impl Parser<'_> {
                     .insert_values(target, "KEY")
                     .map(Statement::AssertTombstone);
             }
+
             if self.take("VALUES") {
                 let target = self.name()?;
                 return self
                     .insert_values(target, "VALUES")
                     .map(Statement::AssertValues);
             }
+
             if let Some(kind) = self.source_kind() {
                 let name = self.name()?;
                 let columns = if self.take("(") {
@@ -483,6 +498,7 @@ impl Parser<'_> {
                 return Ok(Statement::AssertSource(source));
             }
         }
+
         let exists = !self.take_all(&["NOT", "EXISTS"]);
         if self.take("TOPIC") {
             let topic = self.topic()?;
@@ -499,6 +515,7 @@ impl Parser<'_> {
                 timeout,
             });
         }
+
         if !self.take("SCHEMA") {
             return Err(self.no_such_statement());
         }
@@ -512,12 +529,14 @@ impl Parser<'_> {
         } else {
             None
         };
+
         if subject.is_none() && id.is_none() {
             return Err(self.wrong(
                 self.peek().at,
                 "ASSERT SCHEMA must include a subject name or an id.".to_owned(),
             ));
         }
+
         let timeout = if self.take("TIMEOUT") {
             Some(self.span()?)
         } else {

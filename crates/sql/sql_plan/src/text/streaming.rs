@@ -14,6 +14,7 @@ impl Parser<'_> {
         if !self.peek().is("OVER") || !(next.is("(") || Self::is_name(next)) {
             return Ok(function);
         }
+
         let Expression::Call(call) = function else {
             return Err(self.unexpected());
         };
@@ -21,6 +22,7 @@ impl Parser<'_> {
         if !next.is("(") {
             return Ok(Over::named(Expression::Call(call), self.name()?));
         }
+
         let height = self.height;
         let over = Over {
             function: call,
@@ -31,6 +33,7 @@ impl Parser<'_> {
             return Err(self
                 .refusal("Window functions cannot be nested. Put the inner one into a subquery."));
         }
+
         self.grow(height.max(self.height) + 2)?;
         Ok(over)
     }
@@ -72,6 +75,7 @@ impl Parser<'_> {
                 preceding: None,
             });
         }
+
         let has_end = self.take("BETWEEN");
         let (preceding, looks_back) = if self.take_all(&["CURRENT", "ROW"]) {
             (Some(0), true)
@@ -85,6 +89,7 @@ impl Parser<'_> {
             };
             (Some(count), count >= 0 && self.take("PRECEDING"))
         };
+
         if !looks_back || (has_end && !self.take_all(&["AND", "CURRENT", "ROW"])) {
             return Err(self.refusal("A frame must begin with PRECEDING and end with CURRENT ROW, because a stream cannot look ahead."));
         }
@@ -119,11 +124,13 @@ impl Parser<'_> {
                 Ok((name, parser.over_window()?))
             })?;
         }
+
         if !self.peek().is("QUALIFY") {
             return self.with_named_windows(query, &windows);
         }
         self.advance();
         self.relations += 1;
+
         // As a selected value, the condition gets its windows and its checks.
         query.select.push(SelectItem::Expression {
             value: self.expression()?,
@@ -131,6 +138,7 @@ impl Parser<'_> {
             at: query.at,
         });
         query = self.with_named_windows(query, &windows)?;
+
         match (query.has_over(), query.select.pop()) {
             (true, Some(SelectItem::Expression { value, .. })) => {
                 Ok(super::qualify::qualified(query, &value))
@@ -154,6 +162,7 @@ impl Parser<'_> {
                 "OVER can only stand in SELECT and QUALIFY. Write the condition behind QUALIFY.",
             ));
         }
+
         if !query.has_over() {
             return Ok(query);
         }
@@ -168,12 +177,14 @@ impl Parser<'_> {
                 "A SELECT can have at most {MAX_WINDOW_FUNCTIONS} window functions."
             )));
         }
+
         for item in &mut query.select {
             let (SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. }) =
                 item
             else {
                 continue;
             };
+
             *value = value.try_rewrite(&mut |part| {
                 let Some((function, name)) = Over::as_named(part) else {
                     return Ok(None);
@@ -204,6 +215,7 @@ impl Parser<'_> {
         {
             return Ok(None);
         }
+
         let at = Location(self.peek().at);
         self.take_all(&["TABLE", "("]);
         let Some(function) = ["TUMBLE", "HOP", "CUMULATE"]
@@ -212,12 +224,14 @@ impl Parser<'_> {
         else {
             return Err(self.refusal("The window table functions are TUMBLE, HOP and CUMULATE. For sessions, write WINDOW SESSION (10 SECONDS) behind FROM."));
         };
+
         self.need("(")?;
         self.take("TABLE");
         let from = self.nested(|parser| parser.nested(Self::relation))?;
         [",", "DESCRIPTOR", "("]
             .into_iter()
             .try_for_each(|word| self.need(word))?;
+
         let time = Expression::Column {
             source: None,
             at: Location(self.peek().at),
@@ -225,6 +239,7 @@ impl Parser<'_> {
         };
         self.need(")")?;
         self.need(",")?;
+
         let step = self.interval_length()?;
         let size = if function == "TUMBLE" {
             step
@@ -240,6 +255,7 @@ impl Parser<'_> {
         if is_wrapped {
             self.need(")")?;
         }
+
         let [size, step, offset] = [size, step, offset].map(Expression::Bigint);
         let arguments = vec![
             time,
@@ -248,6 +264,7 @@ impl Parser<'_> {
             offset,
             Expression::Boolean(function == "CUMULATE"),
         ];
+
         let value = Expression::Call(Call {
             name: WINDOWS_FUNCTION.to_owned(),
             arguments,
@@ -275,10 +292,12 @@ impl Parser<'_> {
                 if_exists,
             }));
         }
+
         let or_replace = self.take_all(&["CREATE", "OR", "REPLACE", "VIEW"]);
         if !or_replace && !self.take_all(&["CREATE", "VIEW"]) {
             return Ok(None);
         }
+
         let if_not_exists = self.take_all(&["IF", "NOT", "EXISTS"]);
         let name = self.name()?;
         self.need("AS")?;

@@ -47,6 +47,7 @@ impl Parser<'_> {
             self.advance();
             self.separated(|parser| parser.named_query(outer))?;
         }
+
         let mut branches = self.branch()?;
         let mut emit = None;
         loop {
@@ -56,16 +57,19 @@ impl Parser<'_> {
                 Vec::new()
             };
             emit = self.emit()?.or(emit);
+
             let limit = self.limit()?;
             let is_unlimited = sort_keys.is_empty() && limit.is_none();
             if is_unlimited && emit != Some(Emit::Final) && self.take_all(&["UNION", "ALL"]) {
                 branches.extend(self.branch()?);
                 continue;
             }
+
             self.named_queries.truncate(outer);
             if is_unlimited && emit.is_none() {
                 return Ok(branches);
             }
+
             let has_own = |query: &Query| {
                 query.limit.is_some()
                     || !query.order_by().is_empty()
@@ -115,6 +119,7 @@ impl Parser<'_> {
                 format!("{at}: WITH has two queries with the name {name}."),
             ));
         }
+
         self.need("AS")?;
         let before = self.relations;
         let branches = self.in_brackets()?;
@@ -176,18 +181,21 @@ impl Parser<'_> {
             }
         };
         self.relations += 1;
+
         if self.relations > MAX_RELATIONS {
             let message = format!(
                 "{at}: A statement can read at most {MAX_RELATIONS} sources and subqueries."
             );
             return Err(self.wrong(at.0, message));
         }
+
         if self.replaced_bytes > MAX_REPLACED_BYTES {
             let message = format!(
                 "{at}: The queries of WITH add more than {MAX_REPLACED_BYTES} bytes to the statement."
             );
             return Err(self.wrong(at.0, message));
         }
+
         self.sources.push(relation.alias.clone());
         self.alias(&mut relation)?;
         Ok(relation)

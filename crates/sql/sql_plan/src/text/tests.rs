@@ -232,6 +232,7 @@ fn hostile_text_is_refused_and_nothing_worse() {
         .is_err()
     );
     assert!(parse_type(&format!("INT{}", " ARRAY".repeat(100_000))).is_err());
+
     for (open, close) in [
         ("ARRAY<", ">"),
         ("MAP<", ", INT>"),
@@ -243,6 +244,7 @@ fn hostile_text_is_refused_and_nothing_worse() {
             too_large,
         );
     }
+
     assert!(parse("\u{0} é $ ${ /* \" '").is_err());
     let many = format!(
         "SELECT {} FROM a;",

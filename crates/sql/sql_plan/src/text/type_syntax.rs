@@ -34,6 +34,7 @@ impl Parser<'_> {
             self.need(">")?;
             return Ok(SqlType::array(item));
         }
+
         if token.is("MAP") && behind.is("<") {
             self.advance();
             self.advance();
@@ -45,17 +46,20 @@ impl Parser<'_> {
             self.need(">")?;
             return Ok(SqlType::map(key, value));
         }
+
         if token.is("STRUCT") && (behind.is("<") || behind.is("<>")) {
             return self.struct_type();
         }
         if self.take("DECIMAL") {
             return self.decimal_type();
         }
+
         let name = self.name()?;
         if self.peek().is("(") {
             self.advance();
             self.list(")", Self::type_parameter)?;
         }
+
         Ok(match name.to_ascii_uppercase().as_str() {
             "BOOLEAN" => SqlType::Boolean,
             "INT" | "INTEGER" => SqlType::Integer,
@@ -86,6 +90,7 @@ impl Parser<'_> {
         if self.take("<>") {
             return Ok(SqlType::Struct([].into()));
         }
+
         self.advance();
         let fields = self.optional_list(">", |parser| {
             Ok(Field {
@@ -94,6 +99,7 @@ impl Parser<'_> {
             })
         })?;
         let mut names = HashSet::new();
+
         if let Some(field) = fields
             .iter()
             .find(|field| !names.insert(field.name.as_str()))
@@ -112,6 +118,7 @@ impl Parser<'_> {
         self.need("(")?;
         let precision: i32 = self.integer()?;
         self.need(",")?;
+
         let scale: i32 = self.integer()?;
         self.need(")")?;
         let wrong = |message: String| Err(self.wrong(at, message));

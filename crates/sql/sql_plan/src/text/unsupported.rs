@@ -150,6 +150,7 @@ pub(super) fn advice(tokens: &[Token<'_>], error: usize) -> Option<String> {
             Place::Before => (0..error).any(stands_at),
         }
     };
+
     let (.., feature, way) = FEATURES.iter().find(fits)?;
     Some(format!("{feature} is not supported. {way}"))
 }

@@ -41,6 +41,7 @@ pub(super) fn codec(
             column.kind = as_numbers(&column.kind);
         }
     }
+
     let fields = [
         ("OP", SqlType::String),
         ("AFTER", SqlType::Struct(written.into())),
@@ -125,6 +126,7 @@ impl Events {
                 .codec
                 .read_json(Json::parse(&envelope.payload_as(kind)?)?);
         }
+
         let json = first_json(str::from_utf8(bytes).map_err(|_| "this is not UTF-8")?)?;
         let members = match json
             .get("payload")
@@ -135,6 +137,7 @@ impl Events {
             Json::Object(members) => members,
             other => return Err(format!("{other} is not an object").into()),
         };
+
         let field = |name: &str| {
             members
                 .iter()
@@ -309,6 +312,7 @@ fn is_placeholder(value: &Value) -> bool {
         r#"["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]"#,
         "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
     ];
+
     match value {
         // An array of integers gets one element for each byte.
         Value::Array(items) => items

@@ -58,6 +58,7 @@ fn split(text: &str, delimiter: char) -> Result<Vec<(String, bool)>, RowError> {
                 }
             }
         }
+
         while let Some(character) = characters.next_if(|character| *character != delimiter) {
             part.push(character);
         }
@@ -106,6 +107,7 @@ pub(super) fn write(values: &[Value], delimiter: char) -> Result<String, RowErro
             Value::Timestamp(number) => number.to_string(),
             other => printed(other, &SqlType::String)?,
         };
+
         if needs_quotes(&text, delimiter, index == 0) {
             line.push('"');
             line.push_str(&text.replace('"', "\"\""));

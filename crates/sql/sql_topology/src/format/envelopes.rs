@@ -17,6 +17,7 @@ pub(super) fn to_unwrap<'a>(bytes: &'a [u8], kind: &SqlType) -> Option<Envelope<
     let SqlType::Struct(columns) = kind else {
         return Some(envelope);
     };
+
     // A table, such as an outbox, may have a column `payload` of its own beside others.
     let is_in_payload = |column: &Field| match (envelope.field(&column.name), &column.kind) {
         (None, _) | (Some(Json::String(_)), SqlType::Struct(_) | SqlType::Map(..)) => false,

@@ -53,6 +53,7 @@ impl Fields {
         if let Some(plan) = plans.iter().rev().find(|plan| plan.reader.accepts(bytes)) {
             return plan.read(bytes, columns, row).is_some();
         }
+
         drop(plans);
         let Some(reader) = codec.field_reader(bytes) else {
             return false;
@@ -60,12 +61,14 @@ impl Fields {
         let Ok(schema) = codec.resolve(reader.schema()) else {
             return false;
         };
+
         let plan = Plan::new(reader, schema, columns, &self.wanted);
         let is_read = plan.read(bytes, columns, row).is_some();
         let mut plans = self.plans.write();
         if plans.len() >= MAX_PLANS {
             plans.remove(0);
         }
+
         plans.push(plan);
         is_read
     }

@@ -35,6 +35,7 @@ impl Objects {
                 .filter(|index| !wanted(&columns[*index]))
                 .for_each(|index| reader.ignore(index));
         }
+
         let is_nested = |column: &Field| {
             matches!(
                 column.kind,
@@ -96,6 +97,7 @@ fn value_reader(kind: &SqlType, is_sampled: bool) -> ValueReader {
         }
         _ => Shape::Other,
     };
+
     let kind = kind.clone();
     ValueReader::new(shape, move |text| {
         let mut json = Json::parse(text).ok()?;

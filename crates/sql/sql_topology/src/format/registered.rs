@@ -188,6 +188,7 @@ impl RegistryCodec {
                 )
             }
         };
+
         let has_schema_id = info.properties.contains_key("schemaId");
         Ok(Some(Self {
             records,
@@ -255,10 +256,12 @@ impl RegistryCodec {
         let Some(schema) = data.schema else {
             return Ok(None);
         };
+
         let schema = self.resolve(&schema).map_err(|error| row_error(&error))?;
         if bare {
             return Ok(Some(vec![column(&schema, &data.value, &columns[0].kind)?]));
         }
+
         let Value::Struct(values) = &data.value else {
             return Err(format!("{schema} is not a record with columns").into());
         };
@@ -279,6 +282,7 @@ impl RegistryCodec {
         {
             return Ok(Arc::clone(known));
         }
+
         let reader = match (&self.records, self.reader_id) {
             (Records::Registry { codec, .. }, Some(id)) => match codec.schema(id) {
                 Ok(reader) => Some(reader),
@@ -290,6 +294,7 @@ impl RegistryCodec {
             },
             _ => None,
         };
+
         let schema = resolved(writer, reader.as_deref(), &self.kind);
         let mut known = self.schemas.lock();
         known.insert(0, (Arc::clone(writer), Arc::clone(&schema)));
@@ -489,6 +494,7 @@ pub(crate) fn schema_of(info: &FormatInfo, columns: &[Field], bare: bool) -> Res
         Format::Avro => Some(full.unwrap_or_else(|| format!("{NAMESPACE}.{VALUE}"))),
         _ => full,
     };
+
     // Avro's named types need names of their own inside one schema.
     let names = name.as_deref().filter(|_| info.format == Format::Avro);
     if bare {
@@ -496,6 +502,7 @@ pub(crate) fn schema_of(info: &FormatInfo, columns: &[Field], bare: bool) -> Res
         let optional = info.format != Format::Avro;
         return Ok(connect(&columns[0].kind, names)?.with_optional(optional));
     }
+
     let schema = structure(columns, names)?;
     Ok(match name {
         Some(name) => schema.with_name(name),

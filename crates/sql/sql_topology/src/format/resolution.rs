@@ -32,6 +32,7 @@ pub(super) fn resolved(
         }
         _ => None,
     };
+
     let with_default = |schema: Schema| match writer.default() {
         Some(default) => schema
             .clone()
@@ -49,6 +50,7 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
     let written = writer.fields()?;
     // A topic can have records of several types, whose fields have nothing to do with each other.
     let same_type = reader.filter(|reader| reader.name() == writer.name());
+
     // The messages that SQL generates have no name, and their numbers only count the columns.
     let numbered = same_type
         .filter(|_| writer.name().is_some())
@@ -67,6 +69,7 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
             .iter()
             .any(|column| column.name.eq_ignore_ascii_case(name))
     };
+
     for (field, name) in written
         .iter()
         .filter_map(|it| Some((it, renamed(it)?.name.as_str())))
@@ -80,6 +83,7 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
             name.clone_into(&mut fields[field.index].0);
         }
     }
+
     let named = struct_of(&fields)?;
     for column in columns {
         let wanted = reader
@@ -89,6 +93,7 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
                 && (has_alias(&field.schema, &column.name)
                     || wanted.is_some_and(|it| has_alias(it, &field.name)))
         };
+
         if let Some(index) = position(&named, &column.name) {
             fields[index].1 = resolved(&written[index].schema, wanted, &column.kind);
         } else if let Some(field) = written.iter().find(is_alias) {

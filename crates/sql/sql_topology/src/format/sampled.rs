@@ -26,6 +26,7 @@ pub(super) fn fit_fields(json: &mut Json<'_>, columns: &[Field]) -> Result<(), R
             |other: &&Field| other.name.eq_ignore_ascii_case(name) && other.name != column.name;
         twins.extend(columns.iter().filter(is_twin));
     }
+
     // Otherwise the member `id` would also fill the column of a missing `ID`.
     for twin in twins {
         if members.iter().all(|(name, _)| *name != twin.name) {
@@ -43,6 +44,7 @@ pub(super) fn fit(json: &mut Json<'_>, kind: &SqlType) -> Result<(), RowError> {
     if let (Json::Array(items), SqlType::Array(kind)) = (&mut *json, kind) {
         return items.iter_mut().try_for_each(|item| fit(item, kind));
     }
+
     let fits = match (&*json, kind) {
         (Json::Number(digits), SqlType::Integer | SqlType::Bigint) => {
             let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
@@ -56,6 +58,7 @@ pub(super) fn fit(json: &mut Json<'_>, kind: &SqlType) -> Result<(), RowError> {
         (_, SqlType::String) => true,
         _ => from_json(json, kind).is_ok(),
     };
+
     if fits {
         return Ok(());
     }

@@ -32,6 +32,7 @@ fn delimited_values_are_quoted_where_they_must_be() {
         "\"x,\"\"y\"\"\",,-z",
         "\"x,\"\"y\"\"\",,-z",
     );
+
     let codec = Codec::new(
         &FormatInfo::plain(Format::Delimited),
         &[],
@@ -77,6 +78,7 @@ fn hostile_json_is_refused() {
     ] {
         assert!(Json::parse(text).is_err(), "{text}");
     }
+
     assert_eq!(
         Json::parse("\"\\ud83d\\ude00\"").unwrap().to_string(),
         "\"😀\""

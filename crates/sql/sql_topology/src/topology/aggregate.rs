@@ -87,10 +87,12 @@ impl Aggregators {
         for (value, index) in carried.iter_mut().zip(&self.carried) {
             assign(value, &row[*index]);
         }
+
         self.evaluator.run(|scratch| {
             for ((aggregation, programs), state) in self.aggregators.iter().zip(states) {
                 let what = "Error computing the argument of an aggregate function";
                 let mut evaluate = |program: &Program| program.evaluate(row, scratch, &what);
+
                 // Lists can be long, and no change of one fails.
                 let old = if matches!(state, Value::Array(_) | Value::Map(_)) {
                     std::mem::take(state)
@@ -105,6 +107,7 @@ impl Aggregators {
                         &programs.iter().map(evaluate).collect::<Vec<_>>(),
                     ),
                 };
+
                 if let Some(changed) = logged(changed, scratch) {
                     *state = changed;
                 }
@@ -154,6 +157,7 @@ impl Aggregators {
             self.sequence
                 .fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
         }
+
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let is_full = is_full(self.states(state).as_slice(), budget_bytes());
         let bytes = Cell::new(0);
@@ -172,6 +176,7 @@ impl Aggregators {
             }
             aggregation.add(state, arguments, sequence)
         });
+
         if is_full || bytes.get() > budget_bytes() {
             self.log(OVER_BUDGET.into());
         }
@@ -304,6 +309,7 @@ impl GroupBy {
                 .map(field)
                 .collect()
         };
+
         let column = if let [only] = expressions {
             column_index(only, scope)
         } else {
@@ -328,6 +334,7 @@ impl GroupBy {
                 window: None,
             });
         }
+
         let what = "Error computing the group of a row";
         let mut columns: Row = self.evaluator.run(|scratch| {
             self.programs
@@ -338,6 +345,7 @@ impl GroupBy {
         if columns.iter().any(Value::is_null) {
             return None;
         }
+
         if self.is_concatenated {
             let mut text = String::new();
             for (part, program) in columns.iter().zip(&self.programs) {
@@ -346,6 +354,7 @@ impl GroupBy {
             }
             columns = [text.into()].into();
         }
+
         Some(Key {
             columns,
             window: None,
@@ -673,6 +682,7 @@ impl TopologyBuilder<'_> {
         let mut aggregators = Vec::new();
         let mut carried = Vec::new();
         let mut shown = Vec::new();
+
         for name in step
             .non_aggregate_columns
             .iter()
@@ -690,6 +700,7 @@ impl TopologyBuilder<'_> {
             columns.states.push(field.clone());
             columns.stored.push(StoredColumn::same(field.clone()));
         }
+
         let mut arguments = Vec::new();
         for (index, function) in step.aggregation_functions.iter().enumerate() {
             let Expression::Call(call) = function else {
@@ -701,6 +712,7 @@ impl TopologyBuilder<'_> {
             );
             let (aggregation, programs) = self.aggregation(call, scope, is_table)?;
             arguments.extend(&call.arguments);
+
             let argument = programs
                 .first()
                 .and_then(|first| first.kind.clone())
@@ -722,6 +734,7 @@ impl TopologyBuilder<'_> {
             });
             aggregators.push((aggregation, programs));
         }
+
         let sequence = AtomicI64::new(sequence_now(&self.host));
         let window = step
             .window_expression

@@ -19,6 +19,7 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
             None
         }
     };
+
     // When sessions are merged, the largest set takes the others in.
     let target = match DistinctEntry::all(state).filter_map(set).max() {
         Some((_, number)) => MultisetId { column, number },
@@ -26,6 +27,7 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
         None => return Ok(()),
     };
     let mut values = Vec::new();
+
     for entry in DistinctEntry::all(state) {
         match entry {
             DistinctEntry::Set { id, .. } => {
@@ -34,6 +36,7 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
             DistinctEntry::Value(value, count) => values.push((encoded(value).into(), count)),
         }
     }
+
     let size = sets.add(target, &values)?;
     *state = Value::array((size > 0).then(|| {
         DistinctEntry::Set {

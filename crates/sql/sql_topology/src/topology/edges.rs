@@ -165,6 +165,7 @@ impl Serde<Key> for KeySerde {
                     .unwrap_or_else(|| start.saturating_add(info.size_ms())),
             }
         });
+
         let columns = self
             .codec
             .read_key(key)?
@@ -337,6 +338,7 @@ impl Reader {
                 .iter()
                 .any(|(name, _)| name.ends_with("_schema_id"));
         let codec = self.pruned.get().unwrap_or(&self.codec);
+
         if self.is_windowed
             || !self.headers.is_empty()
             || has_id_in_header
@@ -344,16 +346,19 @@ impl Reader {
         {
             return None;
         }
+
         let (value, [row_time, row_partition, row_offset, key @ ..]) =
             row.split_at_mut(codec.width())
         else {
             return None;
         };
+
         let bytes = input.value.as_deref()?;
         row_partition.set_with(|| Value::Int32(partition));
         row_offset.set_with(|| Value::Int64(input.offset));
         keys.read_into(input.key.as_deref(), key).ok()?;
         codec.read_quickly(bytes, value).then_some(())?;
+
         let time = match &self.timestamp {
             Some(timestamp) => timestamp.read(key, value).ok()?,
             None => input.timestamp,
@@ -387,12 +392,14 @@ impl Reader {
         else {
             return Ok(record.with_value(None));
         };
+
         let key = columns_of(record.key.as_ref());
         if let Some(timestamp) = &self.timestamp {
             timestamp
                 .read(key, &row)
                 .map_err(RecordError::NoTimestamp)?;
         }
+
         let first = row.len() - self.extra;
         let mut slots = Arc::make_mut(&mut row)[first..].iter_mut();
         let mut add = |value| {
@@ -411,6 +418,7 @@ impl Reader {
             add(window.map_or(Value::Null, |window| Value::Int64(window.start)));
             add(window.map_or(Value::Null, |window| Value::Int64(window.end)));
         }
+
         key.iter().cloned().for_each(add);
         Ok(record.with_value(Some(row)))
     }

@@ -72,6 +72,7 @@ impl InternalCodec {
         // That schema is the source's, which has other columns.
         info.properties.remove("schemaId");
         info.properties.remove(crate::catalogue::ENVELOPE);
+
         let stored = columns
             .iter()
             .filter(|column| column.is_stored())
@@ -123,6 +124,7 @@ impl InternalCodec {
         } else {
             row
         };
+
         let bytes = match codec.write(Some(row)) {
             Ok(Some(bytes))
                 if !bytes.starts_with(EXACT_PREFIX) && !bytes.starts_with(RELEASED_PREFIX) =>
@@ -132,6 +134,7 @@ impl InternalCodec {
             Err(error) if self.format.infers_schema() => return Err(error.into()),
             _ => return Ok(None),
         };
+
         let is_exact = match self.format {
             Format::Json | Format::JsonSr | Format::Avro | Format::Kafka => true,
             Format::Protobuf => codec.read(Some(&bytes))?.as_deref() == Some(row),
@@ -174,15 +177,18 @@ impl InternalCodec {
         {
             return Ok(row.into());
         }
+
         let json = Json::parse(std::str::from_utf8(bytes)?)?;
         let Some(Json::Object(members)) = json.get(EXACT_FIELD) else {
             return Err(ForeignState::Unreadable(format!("{EXACT_FIELD} is not an object")).into());
         };
+
         let mut values: Vec<&Json<'_>> = members.iter().map(|(_, value)| value).collect();
         let missing = self.fields.len().saturating_sub(values.len());
         let Some(at) = self.values_end.unwrap_or(0).checked_sub(missing) else {
             return Err(ForeignState::Unreadable(format!("a row lacks {missing} columns")).into());
         };
+
         values.splice(at..at, std::iter::repeat_n(&Json::Null, missing));
         values
             .into_iter()
@@ -198,6 +204,7 @@ impl InternalCodec {
         if bytes.starts_with(RELEASED_PREFIX) {
             return Err(ForeignState::Released.into());
         }
+
         let unreadable = |reason: String| SerdeError::from(ForeignState::Unreadable(reason));
         let codec = self.ksqldb.as_ref();
         let codec =
@@ -213,6 +220,7 @@ impl InternalCodec {
                 shorter.ok_or_else(|| unreadable(error.to_string()))?.into()
             }
         };
+
         if !self.converts {
             return Ok(row);
         }

@@ -55,6 +55,7 @@ impl Joiner {
                 columns.push(key.clone());
             }
         }
+
         let position = |name: &String| columns.iter().position(|column| column.name == *name);
         let kept: Option<Vec<usize>> = names
             .filter(|_| index.is_none())
@@ -62,6 +63,7 @@ impl Joiner {
         if let Some(kept) = &kept {
             columns = kept.iter().map(|index| columns[*index].clone()).collect();
         }
+
         (
             Arc::new(Self {
                 left: left.columns.len(),
@@ -84,16 +86,19 @@ impl Joiner {
                 }
             });
         }
+
         let nulls = |width: usize| std::iter::repeat_n(Value::Null, width);
         let mut columns = Vec::with_capacity(self.left + self.right + 1);
         match left {
             Some(row) => columns.extend_from_slice(row),
             None => columns.extend(nulls(self.left)),
         }
+
         match right {
             Some(row) => columns.extend_from_slice(row),
             None => columns.extend(nulls(self.right)),
         }
+
         if self.key == Some(columns.len()) {
             columns.push(Value::Null);
         }
@@ -148,6 +153,7 @@ impl TopologyBuilder<'_> {
         let name = self.operator_name(step, "join");
         let number = self.state.survey.join_numbers.remove(0);
         let (this, other) = self.join_stores(it.join_type, &name, number);
+
         // A right join is a left join from the other side.
         let (left_store, right_store) = if it.join_type == JoinType::Right {
             (other, this)
@@ -159,6 +165,7 @@ impl TopologyBuilder<'_> {
         let others = self.rows(&it.right_internal_formats, &right.columns, &right_store);
         self.note_store(left_store, &keys, &rows, WINDOW_SUFFIX);
         self.note_store(right_store, &keys, &others, WINDOW_SUFFIX);
+
         let is_released = self.is_released();
         let named = |joined: StreamJoined<Key, Row, Row>| {
             if is_released {
@@ -167,6 +174,7 @@ impl TopologyBuilder<'_> {
                 joined.name(name).numbered_stores(number)
             }
         };
+
         let before = duration(it.before_millis);
         let after = duration(it.after_millis);
         let grace = duration(it.grace_millis.unwrap_or(DEFAULT_GRACE));
@@ -182,6 +190,7 @@ impl TopologyBuilder<'_> {
                 windows
             }
         };
+
         let windows = span(before, after);
         let stream = if it.join_type == JoinType::Right {
             let windows = span(after, before);
@@ -207,6 +216,7 @@ impl TopologyBuilder<'_> {
                 }),
             }
         };
+
         let stream = stream.map_values(move |key, row| joiner.with_key(key, row));
         Ok(Relation {
             flow: Flow::Stream(stream),
@@ -242,6 +252,7 @@ impl TopologyBuilder<'_> {
         self.omits_table_key = names
             .as_ref()
             .is_some_and(|names| usage::ignores_key(&it.right_source, names));
+
         let right = self.build(&it.right_source)?;
         self.omits_table_key = false;
         let key = key_field(&left, &it.key_col_name)?;
@@ -332,6 +343,7 @@ impl TopologyBuilder<'_> {
         let key = left.key.clone();
         let name = self.name(step, "FK");
         let mut left = self.stored(left, (step, step), "LeftRows")?.named(&name);
+
         // A query keeps the topics that earlier releases have named after the step.
         let named_topic = self
             .state
@@ -341,6 +353,7 @@ impl TopologyBuilder<'_> {
             let number = self.state.survey.foreign_join_number(step);
             left = left.numbered_foreign_join(number);
         }
+
         let right = self.stored(right, (step, &it.right_source), "RightRows")?;
         let table = match it.join_type {
             JoinType::Inner => left.join_foreign(&right, foreign, store, move |left, right| {

@@ -189,6 +189,7 @@ impl TopologyBuilder<'_> {
                 .group_of(step)
                 .zip(layout.partitions.get(topic).copied()),
         );
+
         let group = survey
             .group_of(step)
             .filter(|_| layout.naming == Naming::Ksqldb);
@@ -198,6 +199,7 @@ impl TopologyBuilder<'_> {
         let Some(format) = &group.format else {
             return Arc::new(KeySerde::internal(fields, window));
         };
+
         let host = Arc::clone(&self.host);
         let info = format.clone();
         let fields = fields.to_vec();

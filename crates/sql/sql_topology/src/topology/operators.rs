@@ -108,6 +108,7 @@ impl TopologyBuilder<'_> {
             }
             _ => {}
         }
+
         self.packs_groups = routing::can_pack_groups(step.inputs()[0]);
         let Relation {
             flow,
@@ -149,6 +150,7 @@ impl TopologyBuilder<'_> {
                 )));
             }
         };
+
         let make = layout_check::checked(make, &plan, &columns, expressions);
         let key_columns: Vec<usize> = match plan.kind {
             OperatorKind::Aggregate => {
@@ -164,6 +166,7 @@ impl TopologyBuilder<'_> {
                 .zip(kinds)
                 .map(|(name, kind)| Field { name, kind }),
         );
+
         let result_key = key_columns
             .iter()
             .filter(|_| plan.is_table)
@@ -193,6 +196,7 @@ impl TopologyBuilder<'_> {
                     &self.state.layout.topic(&name, "changelog"),
                 );
             }
+
             let rows = self.inputs(flow, &plan, &plan.partition, false);
             operate(
                 &if plan.is_keyed {
@@ -205,6 +209,7 @@ impl TopologyBuilder<'_> {
                 make,
             )
         };
+
         let relation = Relation {
             flow: Flow::Stream(results),
             key: result_key,
@@ -229,6 +234,7 @@ impl TopologyBuilder<'_> {
         };
         let left = self.build(left)?;
         self.keeps_versions = matches!(plan.kind, OperatorKind::TemporalJoin(_));
+
         let right = self.build(right)?;
         let widths = [left.columns.len(), right.columns.len()];
         let columns = [left.columns, right.columns].concat();
@@ -275,6 +281,7 @@ impl TopologyBuilder<'_> {
                     Vec::from_iter(0..right.key.len()),
                 )
             };
+
         let rows = self.inputs(left.flow, plan, &plan.partition, false);
         let make = layout_check::checked(make, plan, &columns, condition);
         let both = self
@@ -300,6 +307,7 @@ impl TopologyBuilder<'_> {
         let routing = routing::routing(plan, key);
         let host = Arc::clone(&self.host);
         let is_keyed = plan.is_keyed;
+
         // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a NULL in its key. Records without
         // a key are in any partition.
         let is_grouped = plan.reads_table && matches!(plan.kind, OperatorKind::Aggregate);
@@ -311,6 +319,7 @@ impl TopologyBuilder<'_> {
         } else {
             Vec::new()
         };
+
         let has_key = move |row: &Row, is_new: bool| {
             let has_key = required.iter().all(|column| !row[*column].is_null());
             if !has_key && is_new {
@@ -324,6 +333,7 @@ impl TopologyBuilder<'_> {
             }
             has_key
         };
+
         let Flow::Table(table) = flow else {
             return records(flow).try_map_records(move |mut record, _| {
                 let row = record.value.take().filter(|row| has_key(row, true));
@@ -334,6 +344,7 @@ impl TopologyBuilder<'_> {
                 })))
             });
         };
+
         table.to_changes().flat_map_records(
             move |Record {
                       key,
@@ -357,6 +368,7 @@ impl TopologyBuilder<'_> {
                     });
                     Record::new(None, input, timestamp)
                 };
+
                 if from == to {
                     vec![record(old, new)]
                 } else {

@@ -152,6 +152,7 @@ impl PartitionCheck {
         if expected == partition {
             return Ok(());
         }
+
         let found = format!("a key of topic `{topic}` is in partition {partition}");
         if matches!(self.rule, Rule::Repartition) {
             self.has_misplaced_key.store(true, Relaxed);
@@ -159,6 +160,7 @@ impl PartitionCheck {
                 "{found}, and not in partition {expected}, so the topic is repartitioned"
             ));
         }
+
         Err(format!(
             "{found}, but the join also has it in partition {expected}, so it misses rows. The producers use different \
              partitioners or key formats: librdkafka's default is not Java's. The query's state was built that way by ksqlDB \
@@ -207,6 +209,7 @@ impl TopologyBuilder<'_> {
             self.keep_open(step, open);
             return Ok(relation);
         };
+
         let name = self.name(step, "ByKey");
         let topic = self.state.layout.topic(&name, "repartition");
         let group_keys = self.keys(step, (&relation.key, relation.window), &topic);
@@ -215,6 +218,7 @@ impl TopologyBuilder<'_> {
         let first = || layout.partitions.get(members.topics.first()?);
         let of_state = layout.group_partitions.get(&group);
         let wanted = of_state.or_else(first).map_or(partitions, |it| *it);
+
         if layout.has_foreign_partitioning
             && of_state.is_some_and(|count| *count < partitions)
             && !layout.partitions.contains_key(&topic)
@@ -226,6 +230,7 @@ impl TopologyBuilder<'_> {
                 source.topic_name
             )));
         }
+
         let existing = layout.partitions.get(&topic).copied();
         let records = stream(relation.flow)?;
         if existing.is_some() || partitions != wanted || layout.misplaced.contains(&name) {
@@ -254,6 +259,7 @@ impl TopologyBuilder<'_> {
                 ..relation
             });
         }
+
         let rule = match (
             layout.has_foreign_partitioning,
             members.has_repartition,
@@ -265,6 +271,7 @@ impl TopologyBuilder<'_> {
             (true, false, true) => Some(Rule::Agree(self.seen_keys(group))),
             (true, false, false) => None,
         };
+
         let Some(rule) = rule else {
             self.keep_open(step, open);
             return Ok(Relation {
@@ -272,6 +279,7 @@ impl TopologyBuilder<'_> {
                 ..relation
             });
         };
+
         let is_table = matches!(step, Step::TableSource(_) | Step::TableSourceV1(_));
         let is_looked_up = is_table
             && self.state.survey.groups[group].has_lookup
@@ -288,6 +296,7 @@ impl TopologyBuilder<'_> {
             has_misplaced_key: AtomicBool::new(false),
         });
         self.state.inventory.checks.push(Arc::clone(&check));
+
         if let Some(open) = open.filter(|_| !matches!(check.rule, Rule::Agree(_))) {
             open.check.get_or_init(|| check);
             self.keep_open(step, Some(open));
@@ -296,6 +305,7 @@ impl TopologyBuilder<'_> {
                 ..relation
             });
         }
+
         let checked = records.try_map_records(move |record, context| {
             if let (Some(key), Some((at, _))) = (&record.key, context.origin) {
                 check.require(key, at.partition)?;

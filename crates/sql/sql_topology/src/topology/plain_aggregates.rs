@@ -24,6 +24,7 @@ impl PlainCall {
         let [argument] = &call.arguments[..] else {
             return None;
         };
+
         let column = column_index(argument, scope)?;
         let name = call.name.to_ascii_uppercase();
         let kind = &scope.columns[column].kind;

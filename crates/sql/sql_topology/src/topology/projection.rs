@@ -30,6 +30,7 @@ impl Projection {
         let (Step::StreamSource(source) | Step::WindowedStreamSource(source)) = source else {
             return Ok(None);
         };
+
         let expressions = || {
             select
                 .select_expressions
@@ -37,12 +38,14 @@ impl Projection {
                 .map(|it| &it.expression)
                 .chain(condition)
         };
+
         if expressions()
             .flat_map(|it| it.definitions())
             .any(|it| it.export().is_some())
         {
             return Ok(None);
         }
+
         let columns = source
             .source_schema
             .processing(source.window_info.is_some())

@@ -58,6 +58,7 @@ pub(super) fn row_size(row: &Row) -> usize {
 pub(super) fn value_size(value: &Value) -> usize {
     /// The size of a longer array is estimated from so many elements, because it is measured after each row.
     const SAMPLES: usize = 64;
+
     /// What a value on the heap takes besides its content.
     const ALLOCATION: usize = 64;
     size_of::<Value>()
@@ -167,6 +168,7 @@ impl Select {
                 format!("Error computing expression {expression} for column {name}"),
             ));
         }
+
         let pick = |selected: &SelectExpression| match &selected.expression {
             Expression::Integer(number) => Some(Pick::Integer(*number)),
             other => column_index(other, scope).map(Pick::Column),
@@ -262,6 +264,7 @@ impl NewKey {
             if is_new_column {
                 columns.push(field.clone());
             }
+
             let what = format!(
                 "Error computing new key from expression {}",
                 expression.without_definitions()
@@ -274,6 +277,7 @@ impl NewKey {
             });
             key.push(field);
         }
+
         let index = |field: &Field| {
             scope
                 .columns
@@ -409,6 +413,7 @@ impl TableCall {
         let Body::Table(body) = found.form.form().body else {
             return Err(Error::new(format!("{} is not a table function", call.name)));
         };
+
         let site = Site::new(kinds, result);
         Ok(Self {
             arguments,
@@ -472,6 +477,7 @@ impl TimestampAt {
                 )));
             }
         };
+
         let pattern = column.format.as_deref().map(DatePattern::new).transpose();
         Ok(Some(Self {
             index,

@@ -48,6 +48,7 @@ impl RowScanner {
                 time_index,
             });
         }
+
         let row = vec![Value::Null; time_index + 3 + key.len()];
         let is_needed = |name: &str| {
             is_wanted(name)
@@ -56,6 +57,7 @@ impl RowScanner {
                     .as_ref()
                     .is_some_and(|it| it.column == name)
         };
+
         let decoder = PlainDecoder {
             timestamp: TimestampAt::new(source.timestamp.as_ref(), &key, &value)?,
             keys: Codec::for_topic(
@@ -107,12 +109,14 @@ impl RowScanner {
                     record = record
                         .with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id());
                 }
+
                 let (value, rest) = row.split_at_mut(*time_index);
                 let (pseudocolumns, key) = rest.split_at_mut(3);
                 keys.read_into(record.key.as_deref(), key)?;
                 if !values.read_into(record.value.as_deref(), value)? {
                     return Ok(None);
                 }
+
                 let time = timestamp
                     .as_ref()
                     .map_or(Ok(record.timestamp), |it| it.read(key, value))?;
@@ -120,6 +124,7 @@ impl RowScanner {
                     (Value::Int64(time), Value::Int64(record.offset));
             }
         }
+
         row[*time_index + 1] = Value::Int32(partition);
         Ok(Some(row))
     }

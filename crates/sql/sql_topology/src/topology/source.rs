@@ -78,6 +78,7 @@ impl RowSource {
         let needs_key = input.key.is_some()
             && (check.is_some() || (is_kept && self.ignores_keys.get().is_none()));
         let mut key = needs_key.then(|| build_row(&row[key_start..], assign));
+
         if let Some(check) = check
             && let Some(columns) = key
         {
@@ -90,6 +91,7 @@ impl RowSource {
                 .then_some(())?;
             key = Some(checked.columns);
         }
+
         if !is_kept {
             return Some(Shortcut::FilteredOut(timestamp));
         }
@@ -97,6 +99,7 @@ impl RowSource {
             Some(select) => select.take(row)?,
             None => row.iter_mut().map(std::mem::take).collect(),
         };
+
         // With the allocation first, the record is written straight into it.
         let memory = Box::new_uninit();
         let headers = input.headers.clone();
@@ -128,12 +131,14 @@ impl SourceSteps<Key, DecodedValue, Row> for RowSource {
         if let (Some(check), Some(key)) = (self.check.get(), &record.key) {
             check.require(key, position.0)?;
         }
+
         let Some(row) = &mut record.value else {
             return Ok(
                 (self.filter.get().is_none() && self.drops_tombstones.get().is_none())
                     .then_some(record),
             );
         };
+
         if self
             .filter
             .get()
@@ -141,6 +146,7 @@ impl SourceSteps<Key, DecodedValue, Row> for RowSource {
         {
             return Ok(None);
         }
+
         if let Some(select) = self.select.get() {
             *row = select
                 .pick(row)
@@ -157,6 +163,7 @@ impl SourceSteps<Key, DecodedValue, Row> for RowSource {
                 scratch: Scratch::new(0, 0),
             })
         });
+
         if buffers.row.len() < self.width {
             buffers.row.resize(self.width, Value::Null);
         }
@@ -164,6 +171,7 @@ impl SourceSteps<Key, DecodedValue, Row> for RowSource {
         for value in &mut buffers.row[..self.width] {
             value.set_with(|| Value::Null);
         }
+
         BUFFERS.set(Some(buffers));
         found.unwrap_or(Shortcut::None)
     }
@@ -189,11 +197,13 @@ impl TopologyBuilder<'_> {
         self.state
             .header_columns
             .extend(schema.headers().map(|column| column.name.clone()));
+
         let key = schema.key_fields();
         let columns = schema.processing(window.is_some()).fields();
         let keys = source_key_codec(step, &self.host)?;
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(topic, false))?);
         let timestamps = Arc::clone(&reader);
+
         // A record without a time fails in `Reader::row`, which says why. It must not move the stream time.
         let consumed = Consumed::with(
             EdgeKeys(KeySerde::new(keys.clone(), &key, window)),
@@ -216,6 +226,7 @@ impl TopologyBuilder<'_> {
             !(self.topics.contains_key(topic) && self.is_read_once(topic)),
             "each step is built once"
         );
+
         let stream = self.topics.entry(topic.clone()).or_insert_with(|| {
             self.sources.insert(topic.clone(), Arc::clone(&source));
             self.builder

@@ -58,6 +58,7 @@ impl StoredColumn {
             };
             SqlType::Struct(fields.iter().map(field).collect())
         };
+
         let double = &SqlType::Double;
         let count = ("COUNT", &SqlType::Bigint);
         let (kind, conversion) = match call.name.to_uppercase().as_str() {

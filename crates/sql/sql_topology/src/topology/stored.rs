@@ -82,6 +82,7 @@ impl StoredTable {
                 _ => break,
             };
         }
+
         let is_aggregate = matches!(step, Step::StreamAggregate(_) | Step::TableAggregate(_));
         Some(Self {
             reader,
@@ -127,6 +128,7 @@ impl StoredTable {
                     Err(RecordError::NoTimestamp(_)) => return Ok(None),
                     encoded => encoded?,
                 };
+
             let (Some(key), Some(value)) = (record.key, record.value) else {
                 return Ok(None);
             };

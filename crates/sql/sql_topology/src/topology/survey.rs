@@ -113,6 +113,7 @@ impl Survey {
             self.sides.insert(id(step), side.to_owned());
             return;
         }
+
         if let Some((operator, _)) = step.operator().filter(|(it, _)| !it.keeps_key()) {
             if let Some(group) = group {
                 self.enter(step, Some(group));
@@ -124,6 +125,7 @@ impl Survey {
             }
             return;
         }
+
         let (planned, below) = match step {
             _ if step.union_inputs().is_some() => {
                 (None, group.map(|group| self.enter(step, Some(group))))
@@ -167,11 +169,13 @@ impl Survey {
             }
             _ => (None, group),
         };
+
         if let Some((group, formats)) = self.group_of(step).zip(planned) {
             self.groups[group]
                 .format
                 .get_or_insert_with(|| formats.key_format.clone());
         }
+
         match (step.inputs().as_slice(), below) {
             ([left, right], Some(group)) => {
                 self.groups[group].is_join = true;
@@ -206,6 +210,7 @@ impl Survey {
         if matches!(step, Step::StreamTableJoin(_)) {
             inputs.reverse();
         }
+
         let moved: Vec<bool> = inputs
             .into_iter()
             .map(|input| self.number(input, next))
@@ -306,6 +311,7 @@ fn row_time_columns(step: &Step, table: &Step) -> Option<Vec<String>> {
         Step::ForeignKeyJoin(it) => it.left_join_expression.iter().collect(),
         _ => Vec::new(),
     };
+
     let is_used = computed.iter().any(|expression| expression.any(&is_copy));
     (!is_used).then_some(copies)
 }

@@ -27,6 +27,7 @@ impl TopologyBuilder<'_> {
             .rsplit_once('/')
             .map_or(context.as_str(), |(parent, _)| parent);
         let side = self.state.survey.side_of(step).to_owned();
+
         if self.converts_keys(step, source) {
             let parent = context
                 .rsplit_once('/')
@@ -47,6 +48,7 @@ impl TopologyBuilder<'_> {
                 &formats,
             );
         }
+
         let name = match context.rsplit_once("KafkaTopic_") {
             _ if self.is_released() => self.name(step, "Reduce"),
             Some((parent, "Left" | "Right")) => {
@@ -54,12 +56,14 @@ impl TopologyBuilder<'_> {
             }
             _ => self.unique(&format!("{context}-Reduce")),
         };
+
         let topic = self.state.layout.topic(&name, "changelog");
         let keys = self.keys(step, (&relation.key, relation.window), &topic);
         let relation = self.placed(step, source, relation)?;
         let columns = self.table_columns(step, source, &relation);
         let rows = self.converted_rows(&source.formats, (&relation.columns, columns), &topic);
         self.note_store(topic, &keys, &rows, 0);
+
         if let Some(store) = self.state.inventory.changelogs.last_mut() {
             store.refilled_from = self
                 .state
@@ -67,6 +71,7 @@ impl TopologyBuilder<'_> {
                 .is_lookup_table(step)
                 .then(|| source.topic_name.clone());
         }
+
         let mut table =
             stream(relation.flow)?.to_table(Materialized::named(name).keys(keys).values(rows));
         if !self.is_released() && !omits_key {
@@ -75,6 +80,7 @@ impl TopologyBuilder<'_> {
                 row[..values].iter().chain(&*key.columns).cloned().collect()
             });
         }
+
         Ok(Relation {
             flow: Flow::Table(table),
             ..relation
@@ -136,11 +142,13 @@ impl TopologyBuilder<'_> {
             });
             vec![record.with_key(Key::of(key, window)).with_value(row)]
         };
+
         let mut keyed = stream(relation.flow)?.flat_map_records(run);
         if matches!(step, Step::StreamSelectKeyV1(_)) {
             // ksqlDB 5.5 has no rows without a key.
             keyed = keyed.filter(|key, _| key.is_some());
         }
+
         Ok(Relation {
             flow: Flow::Stream(keyed),
             key,
@@ -172,6 +180,7 @@ impl TopologyBuilder<'_> {
                 });
                 vec![record.with_key(key)]
             });
+
         let formats = it.internal_formats.as_ref();
         let formats =
             formats.ok_or_else(|| Error::new("a table with a new key needs internal formats"))?;
@@ -201,6 +210,7 @@ impl TopologyBuilder<'_> {
             .cloned()
             .map(StoredColumn::same)
             .collect();
+
         if let Step::TableSelectKey(it) = step
             && let Some(source) = it
                 .source
@@ -211,6 +221,7 @@ impl TopologyBuilder<'_> {
             let later = columns.iter_mut().skip(row_time_index(source) + 1).take(2);
             later.for_each(|column| column.conversion = Conversion::Absent(Value::Null));
         }
+
         let rows = self.converted_rows(formats, (&relation.columns, columns), &topic);
         self.note_store(topic, &keys, &rows, 0);
         let table = stream(relation.flow)?

@@ -38,6 +38,7 @@ impl TopologyBuilder<'_> {
             Expression::Call(call) if is_count(&call.name) => Value::Int64(0),
             _ => Value::Null,
         }));
+
         let row = Row::from(row);
         let start = self
             .topics
@@ -48,6 +49,7 @@ impl TopologyBuilder<'_> {
                     .stream(START_TOPIC, Consumed::with(keys, Raw))
                     .map_values(|_, _| Row::from([]))
             });
+
         let start = start.flat_map_records(move |record| {
             vec![
                 record
@@ -55,6 +57,7 @@ impl TopologyBuilder<'_> {
                     .with_value(Some(row.clone())),
             ]
         });
+
         let name = self.name(step, "Total");
         let store = Materialized::named(&name)
             .keys(KeySerde::internal(&relation.key, None))

@@ -19,6 +19,7 @@ impl TopologyBuilder<'_> {
         if !is_table {
             return Ok(relation);
         }
+
         let name = self.name(step, "Rows");
         let keys = self.keys(
             step,

@@ -78,6 +78,7 @@ fn visit<'a>(
         Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => with(used, &it.key_expressions),
         _ => None,
     };
+
     for input in step.inputs() {
         visit(input, used.clone(), converts_keys, topics);
     }
@@ -93,6 +94,7 @@ pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     if !matches!(join, Step::StreamTableJoin(_)) || join.union_inputs().is_some() {
         return None;
     }
+
     let expressions = select
         .select_expressions
         .iter()
@@ -113,6 +115,7 @@ pub(super) fn ignores_key(table: &Step, used: &[String]) -> bool {
     let Step::TableSource(source) = &*select.source else {
         return false;
     };
+
     select
         .select_expressions
         .iter()
@@ -181,6 +184,7 @@ mod tests {
             let Step::StreamSelect(select) = &plan else {
                 panic!("a plan ends with its projection")
             };
+
             let table = plan
                 .steps()
                 .into_iter()

@@ -172,6 +172,7 @@ impl StreamsBuilder {
             timestamps,
         } = consumed;
         let stored = materialized.name.is_some();
+
         // Java numbers the store first.
         materialized
             .name
@@ -180,6 +181,7 @@ impl StreamsBuilder {
         materialized
             .values
             .get_or_insert_with(|| Arc::clone(&values));
+
         let source = graph.suffixed(given.as_deref(), "-source", "KSTREAM-SOURCE-");
         let name = graph.name(given.as_deref(), "KTABLE-SOURCE-");
         let table = materialized.table(graph, stored);
@@ -219,6 +221,7 @@ impl StreamsBuilder {
             .resolve(graph, &format!("{topic}-"));
         materialized.keys.get_or_insert(keys);
         materialized.values.get_or_insert(values);
+
         let source = graph.suffixed(given.as_deref(), "-source", "KSTREAM-SOURCE-");
         let name = graph.name(given.as_deref(), "KTABLE-SOURCE-");
         let spec = materialized.spec(graph, StoreKind::KeyValue);
@@ -228,6 +231,7 @@ impl StreamsBuilder {
                 spec.name
             ));
         }
+
         // The store has the bytes of the topic, so its serdes are asked about the topic.
         let format = Format {
             name: topic.into(),
@@ -253,12 +257,14 @@ impl StreamsBuilder {
                 .as_ref()
                 .map(|value| decode(&values, topic, value))
                 .transpose()?;
+
             // A key that names its schema by GUID would not be found by a lookup, which names it by id.
             if let Some(key) = key.filter(|_| names_guid) {
                 record.key = Some(encode(&keys, topic, &key)?);
             }
             Ok(record)
         };
+
         let store = Arc::clone(&spec.name);
         let table = GlobalSource {
             topic: topic.into(),

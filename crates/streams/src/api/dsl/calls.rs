@@ -138,6 +138,7 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
                 })
             }
         });
+
         let mut filtered = filtered.with_keys_of(self);
         filtered.values.clone_from(&self.values);
         filtered

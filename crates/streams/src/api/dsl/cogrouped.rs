@@ -95,6 +95,7 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
                 }
             }
         };
+
         let place = move |store: &str, named: bool| place.partitioned_by_key(store, named);
         self.members.push((Box::new(place), Box::new(member)));
         self
@@ -177,6 +178,7 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
             .collect();
         let start: Start<A> = Arc::new(start);
         let mut nodes = Vec::new();
+
         for ((_, member), parent) in self.members.iter().zip(places) {
             let make = member(Arc::clone(&start), target);
             nodes.push(graph.processor(
@@ -186,6 +188,7 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
                 vec![store.clone()],
             ));
         }
+
         let name = graph.generate("COGROUPKSTREAM-MERGE-");
         let node = graph.processor(
             &name,

@@ -63,6 +63,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             graph.note_grace(millis(grace));
             graph.note_final_results(true);
         }
+
         let mut results = KStream::new(graph, name, node, None, None);
         results.key_changed = true;
         results
@@ -109,6 +110,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                 })
             },
         );
+
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         self.graph.set_role(node, Role::Regroup);
         self.view.send_old_values(true);
@@ -181,6 +183,7 @@ mod tests {
             .stream("in", Consumed::with(I64, I64))
             .operate("rows", Some(Duration::ZERO), make)
             .to("out", Produced::with(I64, I64));
+
         let mut task = Task::open(
             &builder.build().unwrap(),
             Part::Whole,
@@ -193,6 +196,7 @@ mod tests {
             .unwrap();
         task.step(0, 1, &mut Vec::new()).unwrap();
         task.end_input();
+
         for (sent, left) in [(4095, "5905"), (4095, "1810"), (1810, "0")] {
             task.close_windows_until(Some(Instant::now()));
             let commit = task.prepare_commit().unwrap();

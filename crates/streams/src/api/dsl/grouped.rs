@@ -84,6 +84,7 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
             self.graph().skip_names(3);
             return node;
         }
+
         let prefix = self.name.as_deref().unwrap_or(store);
         let unnamed = (self.name.is_none() && !store_is_named).then_some("Grouped::name");
         let written = (Arc::clone(&self.keys), Arc::clone(&self.values));
@@ -281,11 +282,13 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
     ) -> KTable<K, A> {
         let graph = &self.graph;
         let named = materialized.name.is_some();
+
         // Java names the stores of all three methods after `aggregate`.
         let mut materialized = materialized.resolve(graph, "KTABLE-AGGREGATE-");
         materialized
             .keys
             .get_or_insert_with(|| Arc::clone(&self.grouped.keys));
+
         let sink = graph.generate("KSTREAM-SINK-");
         let source = graph.generate("KSTREAM-SOURCE-");
         let name = graph.generate(prefix);
@@ -316,6 +319,7 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         if let Some(node) = shared.filter(|_| self.grouped.name.is_some()) {
             return node;
         }
+
         let topic = format!(
             "{}-repartition",
             self.grouped.name.as_deref().unwrap_or(store)
@@ -324,6 +328,7 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
             self.graph
                 .unnamed(&format!("the topic {topic}"), "Grouped::name");
         }
+
         let topic = SourceTopic::internal(topic);
         let keys = Arc::clone(&self.grouped.keys);
         let values: DynSerde<Change<V>> = Arc::new(ChangeSerde(Arc::clone(&self.grouped.values)));

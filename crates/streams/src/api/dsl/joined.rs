@@ -183,6 +183,7 @@ impl<K: Datum, A: Datum> KStream<K, A> {
             values,
             others,
         } = joined;
+
         let given = given.as_deref();
         let unnamed = given.is_none().then_some("StreamJoined::name");
         let prefix = suffixed_or(given, "-left", &self.name);
@@ -201,6 +202,7 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         );
         let layout = JoinLayout::new(graph, given, store_number, windows, outer);
         graph.note_final_results(layout.unmatched.is_some());
+
         let left = SidePlan {
             join: layout.name.as_str().into(),
             is_left: true,
@@ -223,6 +225,7 @@ impl<K: Datum, A: Datum> KStream<K, A> {
             other_is_outer: outer.right,
             joiner,
         };
+
         let name = layout.name.clone();
         let right = left.mirrored();
         let writers = [keep(left.this.clone()), keep(right.this.clone())];
@@ -298,6 +301,7 @@ impl JoinLayout {
                 cached: false,
             }
         };
+
         let kind = StoreKind::Window {
             retention: windows.size() + windows.grace,
         };
@@ -326,6 +330,7 @@ impl JoinLayout {
                 StoreKind::Plain,
             )
         });
+
         let writers = [this_kept, other_kept];
         let sides = [this_name, other_name];
         Self {
@@ -355,6 +360,7 @@ impl JoinLayout {
                 vec![self.stores[side].clone()],
             );
         }
+
         graph.add(&self.name, &parents, move |builder, site| {
             for (side, make) in sides.into_iter().enumerate() {
                 let mut stores = vec![self.stores[1 - side].clone()];

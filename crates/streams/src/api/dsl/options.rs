@@ -107,6 +107,7 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
                         .clone()
                         .with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
                 });
+
                 let record = joined.as_ref().unwrap_or(record);
                 let read = || -> Result<(i64, Decoded), Failure> {
                     let key = record
@@ -129,6 +130,7 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
                     };
                     Ok((call(|| extract(&typed, time))?, keep(typed)))
                 };
+
                 match read() {
                     // The source may be able to read it later, and would give it a wrong time.
                     Err(failure) if failure.stops_task() => Err(failure.into_error(
@@ -448,6 +450,7 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
             }
             _ => 0,
         };
+
         let store: Arc<str> = format!("{}-Values", self.store_name()).into();
         stores.push(StoreSpec {
             name: Arc::clone(&store),
@@ -550,6 +553,7 @@ impl StoreOptions {
                 "the store {name} has windows, so it cannot be versioned"
             ));
         }
+
         let (kind, cached) = match self.history {
             Some(history) if kind == StoreKind::KeyValue => (
                 StoreKind::Versioned {

@@ -53,6 +53,7 @@ pub(super) fn repartition<K: Datum, V: Datum>(
         });
         builder.processor(&site.name, check, &site.parents, Vec::new());
     });
+
     let node = add_topic(
         graph,
         &[check],
@@ -103,6 +104,7 @@ pub(super) fn names(
     if let Some(call) = unnamed {
         graph.unnamed(&format!("the topic {topic}"), call);
     }
+
     let generated = ["KSTREAM-SINK-", "KSTREAM-FILTER-", "KSTREAM-SOURCE-"]
         .map(|prefix| graph.generate(prefix));
     let operators = if is_generated(prefix) {

@@ -438,6 +438,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 builder.processor(&name, branching(conditions), &site.parents, Vec::new());
             }
         });
+
         let stream = Self {
             key_changed: self.key_changed,
             ..Self::new(
@@ -496,6 +497,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 ..self.clone()
             };
         }
+
         let keys = needed(
             &self.graph,
             keys,
@@ -549,6 +551,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 "`{name}` chooses its topics, so it cannot have a partitioner"
             ));
         }
+
         let placement = Placement::from(produced.partitioner);
         let role = placement.role();
         let make = edges::sink(target, produced.keys, produced.values, placement);
@@ -565,6 +568,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         materialized
             .name
             .get_or_insert_with(|| graph.generate("KSTREAM-TOTABLE-STATE-STORE-"));
+
         let unnamed = given.is_none().then_some("KStream::named");
         let source = self.partitioned_by_key(
             &name,
@@ -573,6 +577,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             materialized.values.take(),
         );
         (materialized.keys, materialized.values) = (source.keys, source.values);
+
         let table = materialized.table(graph, stored);
         let written = Arc::clone(&table);
         let node = graph.add(&name, &[source.node], move |builder, site| {

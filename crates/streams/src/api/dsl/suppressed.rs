@@ -85,6 +85,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                 "`{name}` cannot hold back the changes of a versioned table"
             ));
         }
+
         let store = format!("{name}-store");
         let format = Format {
             keys: needed(graph, self.keys.clone(), &format!("the key of `{name}`")),
@@ -95,6 +96,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             ),
             name: store.as_str().into(),
         };
+
         let spec = StoreSpec {
             name: store.into(),
             kind: StoreKind::Buffer,
@@ -108,6 +110,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             time_of,
             limits,
         });
+
         let make = suppress::suppress(Arc::clone(&table));
         let node = graph.processor(name, &[self.node], make, vec![table.spec.clone()]);
         Self::new(

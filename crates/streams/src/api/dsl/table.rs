@@ -135,6 +135,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                 })
             },
         );
+
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         KStream::new(
             &self.graph,
@@ -269,6 +270,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                     context.engine.drop_record(DropReason::Outdated);
                     return Ok(());
                 }
+
                 let select =
                     |value: Option<V>| value.map(|value| call(|| select(&key, &value))).transpose();
                 let new = select(change.new)?;
@@ -287,6 +289,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                         headers: headers.clone(),
                     })
                 };
+
                 match (new, old) {
                     (Some((new_key, new)), Some((old_key, old))) if new_key == old_key => {
                         forward(new_key, Some(new), Some(old))
@@ -303,6 +306,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                 }
             },
         );
+
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         self.graph.set_role(node, Role::Regroup);
         self.view.send_old_values(true);
@@ -391,6 +395,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         if !needs.this {
             other.view.send_old_values(true);
         }
+
         let this_name = graph.suffixed(given, "-join-this", "KTABLE-JOINTHIS-");
         let other_name = graph.suffixed(given, "-join-other", "KTABLE-JOINOTHER-");
         let this_stores = self.view.stores();
@@ -406,6 +411,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             store,
             old_values: false.into(),
         });
+
         let parents = [self.name.clone(), other.name.clone()];
         let left = table_join::left_side::<K, V, V2>();
         let right = table_join::right_side::<K, V, V2>();
@@ -419,6 +425,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             builder.processor(&site.name, join, &[this_name, other_name], stores);
         });
         graph.set_role(node, Role::TableJoin);
+
         let values = materialized.and_then(|materialized| materialized.values);
         KTable::new(graph, name, node, self.keys.clone(), values, table)
     }

@@ -56,6 +56,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 "KSTREAM-JOIN-"
             },
         );
+
         let view = Arc::clone(&table.view);
         let stores = view.stores();
         graph.note_final_results(joined.grace.is_some());
@@ -65,6 +66,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                     "`{name}` has a grace period, for which its table must be versioned"
                 ));
             }
+
             if joined.name.is_none() {
                 graph.unnamed(&format!("the store {name}-Buffer"), "Joined::name");
             }
@@ -81,6 +83,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 },
             }
         });
+
         let buffer = grace.as_ref().map(|grace| StoreSpec {
             name: Arc::clone(&grace.format.name),
             kind: StoreKind::Plain,
@@ -95,6 +98,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             left,
             grace,
         });
+
         let node = graph.processor(&name, &[stream.node], make, Vec::from_iter(buffer));
         graph.connect(node, stores);
         graph.set_role(node, Role::Lookup);
@@ -146,6 +150,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 grace: None,
             }),
         );
+
         if left {
             self.graph.keep_null_keys(joined.node);
         }

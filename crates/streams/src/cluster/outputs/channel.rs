@@ -74,6 +74,7 @@ impl Channel {
             return Ok(());
         }
         self.begin().await?;
+
         let headers: Vec<Vec<Header<'_>>> = records.iter().map(headers).collect();
         let mut ready = Vec::with_capacity(records.len());
         let mut last_topic: Option<(&str, usize)> = None;
@@ -92,6 +93,7 @@ impl Channel {
             };
             ready.push(to_send(record, headers, partition));
         }
+
         let mut left = &ready[..];
         while let Some((next, others)) = left[self.try_send_all(left)?..].split_first() {
             self.send(*next).await?;
@@ -194,6 +196,7 @@ impl Channel {
                 Ok(flushed) => flushed?,
                 Err(lapsed) => return Ok(Some(lapsed)),
             }
+
             if offsets.is_empty() {
                 return Ok(None);
             }
@@ -207,15 +210,18 @@ impl Channel {
                 Ok(Err(reason)) | Err(reason) => Ok(Some(reason)),
             };
         }
+
         self.begin().await?;
         let Writer::Open(transaction) = std::mem::replace(&mut self.writer, Writer::Closed) else {
             return Err(client::Error::Closed);
         };
+
         if let Err(error) = transaction.send_offsets(offsets.clone(), member).await {
             let (producer, _) = transaction.abort().await;
             self.writer = Writer::Idle(producer);
             return Err(error);
         }
+
         let (producer, outcome) = transaction.commit().await;
         self.writer = Writer::Idle(producer);
         outcome.map(|()| None)

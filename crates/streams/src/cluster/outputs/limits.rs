@@ -82,6 +82,7 @@ impl Limits {
         if !is_compressed && self.max_bytes.is_some_and(|limit| size > limit) {
             return Verdict::Refused(ErrorCode::MESSAGE_TOO_LARGE);
         }
+
         let is_doubtful = (record.key.is_none() && self.needs_key.is_none())
             || size + OVERHEAD > self.max_bytes.unwrap_or(USUAL_MAX_BYTES)
             || now.saturating_sub(record.timestamp) > self.max_before

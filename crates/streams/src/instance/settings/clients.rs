@@ -77,6 +77,7 @@ impl Clients {
                 .max(config.commit_interval().saturating_mul(2)),
             ..producer::Config::default()
         };
+
         let consumer = consumer::Config {
             isolation: if exactly_once {
                 IsolationLevel::ReadCommitted
@@ -87,10 +88,12 @@ impl Clients {
             prefetch: share(CONSUMER_MEMORY),
             ..consumer::Config::default()
         };
+
         let global = consumer::Config {
             prefetch: MIN_CLIENT_MEMORY,
             ..consumer.clone()
         };
+
         // A task that opens must not wait for a fetch of the standbys, which may have nothing to read.
         let restore = consumer::Config {
             max_wait: Duration::from_millis(100),
@@ -111,9 +114,11 @@ impl Clients {
                 Properties::apply_to_consumer,
             )
         };
+
         let main = consumer_of("main.consumer.", consumer)?;
         let mut restore = consumer_of("restore.consumer.", restore)?;
         let mut global = consumer_of("global.consumer.", global)?;
+
         // State must not begin in the middle of its topic.
         restore.config.on_out_of_range = OnOutOfRange::Earliest;
         global.config.on_out_of_range = OnOutOfRange::Earliest;
@@ -130,11 +135,13 @@ impl Clients {
             restore,
             global,
         };
+
         let producer = &mut clients.producer.config;
         if producer.buffer_memory == usize::MAX {
             producer.buffer_memory =
                 share(PRODUCER_MEMORY).max(producer.max_request_size.saturating_mul(2));
         }
+
         if exactly_once {
             clients.check_exactly_once(config.commit_interval())?;
         }
@@ -149,6 +156,7 @@ impl Clients {
                 format!("`processing.guarantee=exactly_once_v2` needs {needs}"),
             ))
         };
+
         let producer = &self.producer.config;
         if producer.transaction_timeout <= commit_interval {
             let needs = format!(
@@ -161,6 +169,7 @@ impl Clients {
                 &needs,
             );
         }
+
         if producer.acks != Acks::All {
             return refuse(
                 "acks",
@@ -172,12 +181,14 @@ impl Clients {
                 "`all`",
             );
         }
+
         if !producer.idempotent {
             return refuse("enable.idempotence", "false", "`true`");
         }
         if producer.retries == 0 {
             return refuse("retries", "0", "at least 1");
         }
+
         if producer.max_in_flight > 5 {
             return refuse(
                 "max.in.flight.requests.per.connection",
@@ -185,6 +196,7 @@ impl Clients {
                 "at most 5",
             );
         }
+
         let consumers = [&self.main, &self.restore, &self.global];
         if consumers
             .iter()
@@ -231,6 +243,7 @@ impl Resolver<'_> {
                 }
             }
         }
+
         let mut cluster = self.cluster.clone();
         for warning in apply(&properties, &mut cluster, config).map_err(|error| refusal(&error))? {
             let notice = Notice::from(warning);

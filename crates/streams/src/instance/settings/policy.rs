@@ -18,6 +18,7 @@ pub(super) static POLICY: LazyLock<Policy> = LazyLock::new(|| {
     for prefix in CONSUMER_PREFIXES {
         policy = policy.include(prefix, &consumer);
     }
+
     policy
         .include(
             "producer.",

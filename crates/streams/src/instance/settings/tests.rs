@@ -39,6 +39,7 @@ fn every_obeyed_setting_changes_something() {
         production.exception.handler=org.apache.kafka.streams.errors.DefaultProductionExceptionHandler \
         mainstem.watermark.mode=off mainstem.watermark.idle.timeout.ms=7 mainstem.watermark.stall.timeout.ms=7 \
         mainstem.timestamp.after.max.ms=topics errors.dead.letter.queue.topic.name=failed";
+
     let shown = |settings: &Settings| format!("{settings:?}");
     for row in SETTINGS {
         let example = examples
@@ -65,6 +66,7 @@ fn every_obeyed_key_reaches_a_table_or_a_client() {
         .obeyed()
         .chain(consumer_policy().obeyed())
         .collect();
+
     for key in Settings::policy().obeyed().filter(|key| *key != "topic.*") {
         let mut plain = prefixes
             .clone()
@@ -89,6 +91,7 @@ fn the_longest_prefix_wins() {
     );
     assert_eq!(clients.producer.config.max_request_size, 4_000_000);
     assert_eq!(clients.cluster.request_timeout, Duration::from_secs(5));
+
     let own = clients.producer.cluster.unwrap();
     assert_eq!(
         (own.client_id.as_str(), own.request_timeout),
@@ -240,6 +243,7 @@ fn a_handler_decides_only_its_own_errors() {
     };
     assert_eq!(decide(skips, ErrorKind::Deserialize), Decision::Skip);
     assert_eq!(decide(skips, ErrorKind::Process), Decision::Fail);
+
     let with_queue = format!("{skips} errors.dead.letter.queue.topic.name=failed");
     assert_eq!(
         decide(&with_queue, ErrorKind::Deserialize),

@@ -82,6 +82,7 @@ impl SchemaRegistry {
         {
             settings.push(("schema.registry.url", url.as_deref().unwrap_or(DEFAULT_URL)));
         }
+
         let policy = Config::policy().refuse(
             [
                 "auto.register.schemas",
@@ -92,6 +93,7 @@ impl SchemaRegistry {
             ],
             "it is a property of each serde; see `SchemaRegistry::latest` and the methods of `SchemaSerde`",
         );
+
         let notices = policy.review(settings.iter().copied());
         let notices = notices.map_err(|refusals| Error::Setting(refusals.to_string()))?;
         let config = Config::read(settings)?;
@@ -100,6 +102,7 @@ impl SchemaRegistry {
         for notice in notices.iter().chain(config.notices()) {
             tracing::warn!("{notice}");
         }
+
         Ok(Self {
             registry: Arc::new(Client::new(config)),
             timeout: DEFAULT_TIMEOUT,
@@ -308,6 +311,7 @@ impl<T> SchemaSerde<T> {
         {
             return Ok(writer.clone());
         }
+
         let subject = match &self.subject {
             Subject::OfTopic(suffix) => format!("{topic}-{suffix}"),
             Subject::Fixed(subject) => subject.to_string(),
@@ -319,6 +323,7 @@ impl<T> SchemaSerde<T> {
             None => registry.latest(&subject)?.id,
         };
         registry.check_writable(id)?;
+
         let found = registry.schema(id)?.format;
         if found != self.format {
             return Err(Error::Schema(format!(
@@ -326,6 +331,7 @@ impl<T> SchemaSerde<T> {
                 self.format
             )));
         }
+
         let schema = (self.format != Format::Json)
             .then(|| self.codec.schema(id))
             .transpose()?;
@@ -362,6 +368,7 @@ impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
                 .ok_or("the record does not begin with the id of a schema")?;
             return Ok(serde_json::from_slice(json)?);
         }
+
         let mut refusal = None;
         if let Some((reader, codec)) = &self.reader {
             refusal = Some(match self.registry.retry(|| codec.decode(bytes)) {
@@ -373,6 +380,7 @@ impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
                 Err(error) => return Err(classify(error)),
             });
         }
+
         // The type may take what the schema cannot, through `Option` or `#[serde(default)]`.
         let data = self
             .registry

@@ -64,6 +64,7 @@ fn take_hash(bytes: &Bytes, version: u8, at: usize) -> Result<(Option<Hash>, Byt
         )
         .into());
     }
+
     if first & 0x80 != 0 {
         return Ok((
             None,
@@ -73,6 +74,7 @@ fn take_hash(bytes: &Bytes, version: u8, at: usize) -> Result<(Option<Hash>, Byt
                 .ok_or_else(too_short)?,
         ));
     }
+
     let hash = bytes.get(at..at + 16).ok_or_else(too_short)?.try_into()?;
     Ok((Some(hash), bytes.slice(at + 16..)))
 }
@@ -109,6 +111,7 @@ impl<K: 'static> Serde<Subscription<K>> for SubscriptionSerde<K> {
                 return Err(format!("a subscription has the unknown instruction {other}").into());
             }
         };
+
         let (key, partition) = rest
             .split_last_chunk::<4>()
             .ok_or("a subscription is too short")?;
@@ -179,6 +182,7 @@ pub(super) fn murmur3(bytes: &[u8]) -> Hash {
             .enumerate()
             .fold(0, |word, (at, byte)| word | u64::from(*byte) << (8 * at))
     };
+
     let mut h1 = 104_729_u64;
     let mut h2 = 104_729_u64;
     let (blocks, tail) = bytes.as_chunks::<16>();
@@ -192,6 +196,7 @@ pub(super) fn murmur3(bytes: &[u8]) -> Hash {
             .wrapping_add(h1);
         h2 = h2.wrapping_mul(5).wrapping_add(0x3849_5ab5);
     }
+
     h2 ^= mix2(word(tail.get(8..).unwrap_or_default()));
     h1 ^= mix1(word(tail));
     h1 ^= bytes.len() as u64;
@@ -201,6 +206,7 @@ pub(super) fn murmur3(bytes: &[u8]) -> Hash {
     (h1, h2) = (finish(h1), finish(h2));
     h1 = h1.wrapping_add(h2);
     h2 = h2.wrapping_add(h1);
+
     let mut hash = [0; 16];
     hash[..8].copy_from_slice(&h1.to_be_bytes());
     hash[8..].copy_from_slice(&h2.to_be_bytes());
@@ -234,6 +240,7 @@ mod tests {
         };
         let bytes = serde.serialize("", &whole).unwrap();
         assert_eq!(serde.deserialize("", &bytes).unwrap().key, "key");
+
         for end in 0..22 {
             assert!(
                 serde.deserialize("", &bytes.slice(..end)).is_err(),

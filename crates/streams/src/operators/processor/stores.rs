@@ -83,6 +83,7 @@ impl<K: Datum, V: Datum> Declaration<K, V> {
                 format.read_value(&entry.value)?,
             ))
         };
+
         let name = Arc::clone(&self.format.name);
         let kind = self.kind;
         Entries {
@@ -177,6 +178,7 @@ impl<K: Datum, V: Datum> Store<K, V> {
                     .map(|bytes| Ok(format.read_stamped(&bytes)?.value))
                     .transpose();
             }
+
             let id = self.0.find(engine)?;
             if engine.stores.kind(id) != StoreKind::Plain {
                 let found = KeyValues {
@@ -186,6 +188,7 @@ impl<K: Datum, V: Datum> Store<K, V> {
                 .get(&engine.stores, key)?;
                 return Ok(found.map(|found| found.value));
             }
+
             engine
                 .stores
                 .get(id, &format.key(key)?)?
@@ -320,6 +323,7 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
                 start,
                 value.map(|value| ValueAndTimestamp { value, timestamp }),
             )?;
+
             if value.is_some()
                 && engine
                     .stores

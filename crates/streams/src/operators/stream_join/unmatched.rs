@@ -47,6 +47,7 @@ impl UnmatchedRecords {
             clock.first_unmatched = split(&key)?.0;
             clock.pending = clock.first_unmatched;
         }
+
         Ok(Self {
             name,
             store,
@@ -102,6 +103,7 @@ impl UnmatchedRecords {
         {
             return Ok(Vec::new());
         }
+
         let mut open = [false, false];
         let mut due = Vec::new();
         let mut first_waiting = i64::MAX;
@@ -125,6 +127,7 @@ impl UnmatchedRecords {
                 }
             }
         }
+
         engine.clocks.get(self.clock).first_unmatched = first_waiting;
         Ok(due)
     }
@@ -142,6 +145,7 @@ impl UnmatchedRecords {
         let from = waiting_key(clock.pending, false, &[]);
         let mut due = Vec::new();
         let mut pending = i64::MAX;
+
         for entry in engine
             .stores
             .scan(self.store, &from, None, Order::Ascending)
@@ -157,12 +161,14 @@ impl UnmatchedRecords {
                 );
                 continue;
             }
+
             pending = pending.min(time);
             // In a left join, all that wait are of the same side.
             if !self.has_both_sides || time + before.min(after) >= close {
                 break;
             }
         }
+
         engine.clocks.get(self.clock).pending = pending;
         Ok(due)
     }

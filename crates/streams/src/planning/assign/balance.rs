@@ -27,6 +27,7 @@ pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BT
     if members.is_empty() {
         return shares.tasks;
     }
+
     // All tasks of a partition follow each other, so that a member does not keep those of one sub-topology only.
     let mut left: Vec<TaskId> = tasks.iter().copied().collect();
     left.cold_sort_by_key(|task| (task.partition, task.subtopology));
@@ -52,6 +53,7 @@ pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BT
             .into_iter()
             .any(|(.., at)| shares.give(at, *task))
     });
+
     for task in left {
         let load = |at: &usize| {
             let tasks = &shares.tasks[*at];
@@ -191,6 +193,7 @@ mod tests {
                 .collect(),
             ..Candidate::default()
         };
+
         let shares = divide(
             &tasks,
             &[with_state(&[(0, 5), (1, 9)]), with_state(&[(0, 8), (3, 1)])],

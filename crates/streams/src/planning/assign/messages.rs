@@ -105,6 +105,7 @@ impl Report {
                 partition: partition.parse().ok()?,
             })
         };
+
         let end = |text: &str| {
             text.split_once('=')
                 .and_then(|(id, end)| Some((task(id)?, end.parse().ok()?)))
@@ -125,6 +126,7 @@ impl MemberInfo {
         out.put_i32(VERSION);
         out.put_i32(VERSION);
         out.put_slice(self.process.as_bytes());
+
         let host = self
             .host
             .as_ref()
@@ -133,12 +135,14 @@ impl MemberInfo {
         put_length(&mut out, host.len());
         out.put_slice(host.as_bytes());
         put_length(&mut out, self.state.len());
+
         for (task, offsets) in &self.state {
             out.put_i32(task.subtopology);
             out.put_i32(task.partition);
             out.put_i64(*offsets);
             out.put_i16(-1);
         }
+
         out.put_u8(self.rebalance);
         out.put_i32(self.error);
         let tags = self.report.as_ref().map(Report::tags).unwrap_or_default();
@@ -168,6 +172,7 @@ impl MemberInfo {
                 bytes.read_nullable_string(false)?;
                 return Ok(());
             }
+
             bytes.read_array(false, |bytes| {
                 state.insert(
                     TaskId {
@@ -249,6 +254,7 @@ impl LeaderInfo {
         for task in &self.tasks {
             put_task(&mut out, *task);
         }
+
         put_length(&mut out, self.standbys.len());
         for (task, inputs) in &self.standbys {
             put_task(&mut out, *task);
@@ -258,6 +264,7 @@ impl LeaderInfo {
                 out.put_i32(at.partition);
             }
         }
+
         let all = [&self.hosts.active, &self.hosts.standby];
         let partitions = all.into_iter().flat_map(BTreeMap::values).flatten();
         let topics: BTreeSet<&Arc<str>> = partitions.map(|at| &at.topic).collect_set();
@@ -267,6 +274,7 @@ impl LeaderInfo {
             out.put_i32(*number);
             put_text(&mut out, topic);
         }
+
         for hosts in all {
             put_length(&mut out, hosts.len());
             for (host, partitions) in hosts {
@@ -279,6 +287,7 @@ impl LeaderInfo {
                 }
             }
         }
+
         out.put_i32(self.error);
         out.put_i64(self.next_rebalance);
         out.freeze()
@@ -296,6 +305,7 @@ impl LeaderInfo {
             })?;
             Ok((task, inputs.into_iter().collect_set()))
         })?;
+
         let topics: HashMap<i32, Arc<str>> = bytes
             .read_array(false, |bytes| Ok((bytes.read_i32()?, read_text(bytes)?)))?
             .into_iter()
@@ -412,6 +422,7 @@ mod tests {
             }),
         };
         assert_eq!(MemberInfo::decode(info.encode()).unwrap(), info);
+
         let alone = MemberInfo {
             host: None,
             state: BTreeMap::new(),
@@ -432,6 +443,7 @@ mod tests {
             error: 0,
             report: None,
         };
+
         let mut expected = Vec::new();
         expected.extend([0, 0, 0, 11, 0, 0, 0, 11]);
         expected.extend([0; 15]);

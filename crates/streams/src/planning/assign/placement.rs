@@ -59,6 +59,7 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
             .filter(|task| component.contains(&task.subtopology))
             .collect()
     };
+
     for component in &rules.ordered {
         let together = tasks_of(component);
         if let Some(reader) = placement.backlog_reader(component, &together) {
@@ -67,6 +68,7 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
             placement.shares[reader].is_provisional = true;
         }
     }
+
     let mut postponed = Vec::new();
     for (goal, share) in balance(&left, members).into_iter().enumerate() {
         for task in share {
@@ -77,10 +79,12 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
             }
         }
     }
+
     for (task, _) in &postponed {
         let member = placement.nearest(*task);
         placement.shares[member].active.insert(*task);
     }
+
     for component in &rules.ordered {
         placement.keep_one_running(&tasks_of(component));
     }
@@ -113,6 +117,7 @@ impl States {
                 raise(&mut states.offsets, (member.process, *task), known);
                 raise(&mut states.ends, *task, *offsets);
             }
+
             let Some(report) = &member.report else {
                 continue;
             };
@@ -178,6 +183,7 @@ impl Placement<'_> {
                         .is_some_and(|report| !report.reads_backlog.is_disjoint(component))
             });
         }
+
         // A member without a report would not say when it has finished.
         all.filter(|member| self.members[*member].report.is_some())
             .filter(|member| tasks.iter().all(|task| self.is_caught_up(*member, *task)))
@@ -194,6 +200,7 @@ impl Placement<'_> {
         };
         let moves =
             |task| owner(task).is_some_and(|owner| !self.shares[owner].active.contains(task));
+
         if let [first, _, ..] = tasks
             && tasks.iter().all(moves)
             && let Some(owner) = owner(first)
@@ -231,6 +238,7 @@ impl Placement<'_> {
                 .filter(|task| self.rules.logged.contains(&task.subtopology));
             logged.extend(tasks.map(|task| (*task, member.process)));
         }
+
         for (task, active) in logged {
             let mut taken = vec![active];
             for _ in 0..self.rules.standbys {
@@ -245,6 +253,7 @@ impl Placement<'_> {
                         self.load(*member),
                     )
                 };
+
                 let Some(member) = free.min_by_key(distance) else {
                     break;
                 };
@@ -296,6 +305,7 @@ mod tests {
         let mut state: BTreeMap<TaskId, i64> =
             running.iter().map(|task| (*task, RUNNING)).collect();
         state.extend(caught_up.iter().map(|task| (*task, END - 1)));
+
         let ends = running.iter().map(|task| (*task, END)).collect();
         let report = Some(Report {
             ends,
@@ -368,6 +378,7 @@ mod tests {
             },
             &moved,
         );
+
         // Threads of one process share their state, and keep no copies for each other.
         check(
             2,
@@ -401,6 +412,7 @@ mod tests {
             &rules(3),
             &[(&[0], &[], false), (&[], &[0], false), (&[], &[], false)],
         );
+
         let stateless = Rules {
             logged: [].into(),
             ..rules(3)
@@ -428,6 +440,7 @@ mod tests {
             &rules,
             &together,
         );
+
         let mut members = [member(1, &[0, 1], &[]), member(2, &[], &[])];
         check(
             2,

@@ -127,6 +127,7 @@ mod tests {
             judge(&state, ("a", 0), kind, &log, now).unwrap(),
             Verdict::Rebuild(Reason::NoCheckpoint)
         );
+
         let rows = vec![
             Checkpoint {
                 offset: 10,
@@ -202,6 +203,7 @@ mod tests {
         ] {
             assert_eq!(reason(KIND, log, now), expected, "{log:?} at {now}");
         }
+
         assert_eq!(
             reason(StoreKind::Window { retention: 900_000 }, LOG, 0),
             Some(OtherRetention)

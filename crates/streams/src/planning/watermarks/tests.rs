@@ -108,6 +108,7 @@ fn a_stalled_writer_is_left_out_only_if_there_are_others() {
         Reader::behind(&[("a", "out")]).after(1000, &[&[(1, 9, 10), (9, 9, 90)]]),
         Some((10, 10))
     );
+
     let mut reader = Reader::behind(&[("a", "out"), ("b", "out")]);
     assert_eq!(
         reader.after(300, &[&[(1, 9, 10)], &[(9, 9, 90)]]),

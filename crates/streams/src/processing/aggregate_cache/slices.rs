@@ -54,6 +54,7 @@ impl<A: Datum> ChangedAggregates<A> {
         else {
             return Ok(false);
         };
+
         let timestamp = engine.current.timestamp;
         let partial = match &mut slice.partial {
             Some(partial) => {
@@ -79,6 +80,7 @@ impl<A: Datum> ChangedAggregates<A> {
         };
         partial.revision = self.next_revision;
         self.next_revision += slice.entries.len() as u64;
+
         // Each window may grow by as much.
         let size =
             (self.size_of)(&partial.aggregate.value) * slice.entries.len() + partial.cause.size();
@@ -103,6 +105,7 @@ impl<A: Datum> ChangedAggregates<A> {
         else {
             return Ok(());
         };
+
         let mut added = 0;
         let mut freed = partial.size;
         for (entry, revision) in key.entries[entries].iter_mut().zip(partial.revision..) {
@@ -116,6 +119,7 @@ impl<A: Datum> ChangedAggregates<A> {
                 self.overhead + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
             added += entry.size;
         }
+
         self.count(engine, (0, added), (0, freed));
         Ok(())
     }

@@ -201,6 +201,7 @@ impl Caller {
             queue.turn.replace(turn)
         });
         self.shared.unfinished.fetch_add(1, Ordering::Relaxed);
+
         let (sender, receiver) = oneshot::channel();
         let shared = Arc::clone(&self.shared);
         let wake = Arc::clone(&host.wake);

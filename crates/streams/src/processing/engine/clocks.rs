@@ -91,6 +91,7 @@ impl Clocks {
             self.operators[known].nodes.extend(node);
             return ClockId(known);
         }
+
         let name = Arc::clone(name);
         let throttle = EmitThrottle::default();
         self.operators.push(OperatorClock {

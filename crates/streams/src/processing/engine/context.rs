@@ -137,6 +137,7 @@ impl<'a, M: Message> Context<'a, M> {
         else {
             return self.forward(message);
         };
+
         let (key, value) = stored(&message)?;
         let headers = message.headers().clone();
         let record = InputRecord {
@@ -146,6 +147,7 @@ impl<'a, M: Message> Context<'a, M> {
             value,
             headers,
         };
+
         let origin = RecordOrigin {
             partition: partition.clone(),
             offset,

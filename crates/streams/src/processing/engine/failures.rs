@@ -90,6 +90,7 @@ impl ErrorHandler {
             }
             Err(error) => error,
         };
+
         let Subject {
             node,
             position,
@@ -104,6 +105,7 @@ impl ErrorHandler {
             record,
             error: &error,
         };
+
         let (reason, decision) = if error.is::<LateRecord>() {
             (DropReason::Late, self.policy.decide_late(&failed))
         } else {
@@ -116,6 +118,7 @@ impl ErrorHandler {
                 },
             )
         };
+
         if let Some(counter) = self
             .policy
             .counter
@@ -135,12 +138,14 @@ impl ErrorHandler {
                 *self.skipped.entry(name.to_owned()).or_default() += 1;
             }
         }
+
         let chain = transport::Chain(&*error);
         let cause: &dyn std::fmt::Display = if self.policy.logs_causes {
             &chain
         } else {
             &"[hidden]"
         };
+
         match decision {
             Decision::Skip => {
                 self.drops
@@ -153,6 +158,7 @@ impl ErrorHandler {
                     wall_time,
                     format_args!("{subject}, sent to `{topic}`: {cause}"),
                 );
+
                 // Negative and future timestamps are refused, and they may be what has failed.
                 let timestamp = record.map_or(timestamp, |record| record.timestamp).max(0);
                 let timestamp = if self.checks_future {
@@ -199,6 +205,7 @@ impl Engine {
             .operators
             .iter()
             .find(|clock| clock.nodes.contains(&self.node));
+
         // The sides of a join share a clock.
         let advice = match clock
             .filter(|clock| clock.nodes.len() > 1)
@@ -212,6 +219,7 @@ impl Engine {
             }
             None => "a longer grace period would accept it",
         };
+
         let error: BoxError = Box::new(LateRecord {
             timestamp: self.current.timestamp,
             watermark,
@@ -268,6 +276,7 @@ pub(crate) fn dead_letter(topic: Arc<str>, failed: &FailedRecord<'_>) -> OutputR
     };
     headers.push("__streams.errors.exception", kind);
     headers.push("__streams.errors.message", failed.error.to_string());
+
     if let Some(partition) = failed.partition {
         headers.push("__streams.errors.topic", partition.topic.to_string());
         headers.push(
@@ -276,6 +285,7 @@ pub(crate) fn dead_letter(topic: Arc<str>, failed: &FailedRecord<'_>) -> OutputR
         );
         headers.push("__streams.errors.offset", record.offset.to_string());
     }
+
     OutputRecord {
         topic,
         partition: Partitioning::ByKey,

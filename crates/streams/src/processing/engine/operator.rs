@@ -147,6 +147,7 @@ impl<O: Operator> Node for O {
             }
             Callback::Release(moment) => self.release(&mut context, moment),
         };
+
         let is_released = !matches!(result, Ok(false));
         if let Err(failure) = result {
             context.engine.failed(context.node, failure)?;

@@ -94,10 +94,12 @@ impl Packs {
             self.0
                 .push((Arc::clone(topic), (0..count).map(|_| None).collect()));
         }
+
         let packs = &mut self.0[index].1;
         if packs.is_empty() {
             return Some(Pack::new(row));
         }
+
         let partition = partition_for_key(row.key, packs.len());
         match &mut packs[partition] {
             Some(pack)
@@ -153,6 +155,7 @@ mod tests {
                         .map(|pack| pack.into_record(&topic)),
                 );
             }
+
             packs.close(&mut outputs);
             assert!(sizes.contains(&outputs.len()), "{}", outputs.len());
             let mut times = [vec![], vec![], vec![]];
@@ -168,6 +171,7 @@ mod tests {
                     times[partition].push(time);
                 }
             }
+
             assert!(times.iter().all(|times| times.is_sorted()));
             assert_eq!(times.concat().len(), 3000);
         }

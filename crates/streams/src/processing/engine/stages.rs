@@ -141,6 +141,7 @@ impl Stages {
             }
             ready = ready.max(delayed.timestamp);
         }
+
         // The earlier queues may wait for room in the last one, so they must not hold back what is ready there.
         let coming = earlier
             .iter()
@@ -209,6 +210,7 @@ impl Engine {
         if now < 0 {
             return Ok(());
         }
+
         while let Some((node, timer)) =
             self.clocks
                 .punctuations
@@ -219,6 +221,7 @@ impl Engine {
             self.call(node, Callback::Punctuate(timer, now))?;
             self.settle()?;
         }
+
         if self.stages.last_timed_stage > stage {
             self.current.timestamp = now;
             self.delay(Work::Tick);
@@ -249,6 +252,7 @@ impl Engine {
             .filter(|_| stage + 1 == self.stages.queues.len())
             .unwrap_or(i64::MAX);
         let queue = &mut self.stages.queues[stage];
+
         if queue
             .entries
             .front()
@@ -256,6 +260,7 @@ impl Engine {
         {
             return Ok(false);
         }
+
         let outcome = match queue.entries.front_mut().map(|first| &mut first.work) {
             Some(Work::Call(call)) => match call.outcome() {
                 None => return Ok(false),
@@ -263,6 +268,7 @@ impl Engine {
             },
             _ => None,
         };
+
         let Some(Delayed {
             work,
             origin,
@@ -273,6 +279,7 @@ impl Engine {
         else {
             return Ok(false);
         };
+
         queue.bytes -= size;
         queue.stream_time = queue.stream_time.max(stream_time);
         self.current.carry(origin, size);
@@ -296,6 +303,7 @@ impl Engine {
             (Work::Deliver { to, batch }, _) => self.deliver(to, batch)?,
             _ => self.tick()?,
         }
+
         self.settle()?;
         Ok(true)
     }
@@ -306,6 +314,7 @@ impl Engine {
             .queues
             .iter_mut()
             .for_each(|queue| queue.entries.clear());
+
         let mut closing = Vec::new();
         for (at, slot) in self.nodes.iter_mut().enumerate() {
             let Some(close) = slot.node.take().and_then(|mut node| node.close()) else {
@@ -323,6 +332,7 @@ impl Engine {
                 }
                 close.await;
             };
+
             match self.host.runtime() {
                 Ok(runtime) => closing.push(runtime.spawn(boxed(close))),
                 Err(error) => {

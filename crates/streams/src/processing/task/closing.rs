@@ -73,6 +73,7 @@ impl Task {
                     .iter()
                     .map(|node| closing.limits[*node])
                     .fold(limit, i64::min);
+
                 let is_paused = std::mem::take(&mut clock.is_paused);
                 is_postponed = clock.kind == ClockKind::EventTime
                     && (is_paused || closing.has_moved)
@@ -85,9 +86,11 @@ impl Task {
                     engine.call(node, Callback::CloseWindows)?;
                     return engine.settle().map(|()| true);
                 }
+
                 limit = limit.min(clock.pending);
                 clock.knows_pending = true;
             }
+
             for child in slot.children.iter() {
                 closing.limits[*child] = closing.limits[*child].min(limit);
             }
@@ -98,6 +101,7 @@ impl Task {
                 return Ok(true);
             }
         }
+
         self.watermarks.closing = None;
         self.expire_state();
         Ok(false)
@@ -114,6 +118,7 @@ impl Task {
             .unwrap_or(i64::MAX);
         let clocks = &mut self.engine.clocks;
         let stores = &mut self.engine.stores;
+
         for clock in &mut clocks.operators {
             if let (ClockKind::Retention(store), Some(watermark)) = (clock.kind, clock.watermark) {
                 let mut time = watermark.min(limit);
@@ -130,6 +135,7 @@ impl Task {
                         self.watermarks.stall_timeout_ms,
                     );
                 }
+
                 clock.stream_time = clock.stream_time.max(time);
                 stores.set_watermark(store, clock.stream_time);
             }
@@ -149,6 +155,7 @@ impl Task {
                     .for_each(|child| is_behind[*child] = true);
             }
         }
+
         let windows = self
             .clocks()
             .filter(|clock| clock.kind != ClockKind::RateLimit);

@@ -56,6 +56,7 @@ impl Task {
         {
             self.engine.host.wait();
         }
+
         self.committing = true;
         self.engine.held = HeldBack::default();
         records.extend(self.engine.stores.take_log());
@@ -108,6 +109,7 @@ impl Task {
                 Some(layout::row([position, partition.processed_time])),
             ));
         }
+
         for (name, topic) in self.engine.stores.changelogs() {
             if let Some(end) = changelog_ends.get(topic) {
                 let row = MetaRow::Changelog {
@@ -120,6 +122,7 @@ impl Task {
                 ));
             }
         }
+
         layout::add_rows(&mut writes, rows);
         self.committing = false;
         writes

@@ -46,6 +46,7 @@ impl GlobalTables {
                 time: -1,
             })
         };
+
         let tables: Result<_, Error> = sources.iter().map(table).collect();
         Ok(Self {
             tables: tables?,
@@ -103,6 +104,7 @@ impl GlobalTables {
                 record: Some(record),
                 timestamp,
             };
+
             match outcome {
                 Ok(None) => {}
                 Ok(Some(reason)) => {
@@ -150,10 +152,12 @@ impl GlobalTable {
             0..=LONGEST => self.time = self.time.max(timestamp),
             _ => return Err(Failure::invalid_timestamp(timestamp)),
         }
+
         let record = check(topic, record)?;
         let Some(key) = &record.key else {
             return Ok(Some(DropReason::NullKey));
         };
+
         globals.put(self.store, key, record.value.as_deref(), timestamp)?;
         Ok(None)
     }

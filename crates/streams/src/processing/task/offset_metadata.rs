@@ -91,11 +91,13 @@ impl OffsetMetadata {
             length += size(name);
             length <= MAX_BYTES
         }));
+
         let mut bytes = vec![VERSION];
         bytes.put_i64(self.time);
         if !entries.is_empty() {
             bytes.put_i32(i32::try_from(entries.len()).unwrap_or(i32::MAX));
         }
+
         for (name, time) in &entries {
             bytes.put_i32(i32::try_from(name.len()).unwrap_or(i32::MAX));
             bytes.put_slice(name.as_bytes());
@@ -115,6 +117,7 @@ impl OffsetMetadata {
         let Some((1..=VERSION, mut rest)) = bytes.split_first() else {
             return position;
         };
+
         position.time = rest.try_get_i64().unwrap_or(-1);
         for _ in 0..rest.try_get_i32().unwrap_or(0) {
             let Some((name, time)) = read_entry(&mut rest) else {
@@ -182,6 +185,7 @@ mod tests {
                 assert_eq!(OffsetMetadata::decode(&position.encode()), position);
             }
         }
+
         for text in ["", "?", "Ag==", "CQAAAAAAAAAB"] {
             assert_eq!(
                 OffsetMetadata::decode(text),
@@ -189,6 +193,7 @@ mod tests {
                 "{text}"
             );
         }
+
         // The second entry is missing, and the length of the first is wrong.
         let [cut, long] = [
             &[0, 0, 0, 2, 0, 0, 0, 1, b'a', 0, 0, 0, 0, 0, 0, 0, 5][..],

@@ -246,6 +246,7 @@ impl Task {
                 if !self.engine.stages.has_room(0) {
                     return Ok(Progress::AwaitsCalls { until });
                 }
+
                 let size = if self.one_by_one || limit.result_bytes.is_some() {
                     1
                 } else {
@@ -260,6 +261,7 @@ impl Task {
                 let Some(input) = input else {
                     return Ok(Progress::Again);
                 };
+
                 left -= input.records.len();
                 let partition = &mut self.inputs.partitions[input.partition];
                 partition.position = input.records.last().map(|record| record.offset + 1);
@@ -267,6 +269,7 @@ impl Task {
                     // Its next record may have to come before those of the others. The owner knows whether there is one.
                     left = 0;
                 }
+
                 // A time beyond all windows is a failure of its record. It must not stop every clock.
                 let times = input
                     .records
@@ -283,6 +286,7 @@ impl Task {
                     newest,
                 )?;
             }
+
             if let Some(max_bytes) = limit.result_bytes {
                 for output in &self.engine.outputs[measured..] {
                     result_bytes += output
@@ -297,6 +301,7 @@ impl Task {
                     return Ok(Progress::Again);
                 }
             }
+
             if let (Some(deadline), Some(began)) = (limit.deadline, &mut began) {
                 let now = Instant::now();
                 if now >= deadline {
@@ -320,6 +325,7 @@ impl Task {
         };
         let mut batch = 1;
         let mut began = None;
+
         loop {
             if !self.send_next(batch)? {
                 batch = 1;
@@ -332,6 +338,7 @@ impl Task {
                     });
                 }
             }
+
             // Looking for more is no work, or a deadline that has passed would never let the task finish.
             let has_work = !self.flush.entries.is_empty()
                 || self.flush.releasing.is_some()
@@ -362,6 +369,7 @@ impl Task {
         if !self.engine.stages.has_room(0) {
             return Ok(false);
         }
+
         let is_small = |entry: &&FlushedEntry| entry.size() <= MAX_BATCHED_ENTRY_BYTES;
         let count = self
             .flush
@@ -370,6 +378,7 @@ impl Task {
             .take(batch)
             .take_while(is_small)
             .count();
+
         if count > 1 {
             self.engine.send_flushed(
                 self.flush.owner,
@@ -403,6 +412,7 @@ impl Task {
                 engine.settle()?;
             }
         }
+
         for (store, owner) in engine.stores.cached().into_iter().skip(flush.next_store) {
             flush.next_store += 1;
             if let Some(owner) = owner {
@@ -416,10 +426,12 @@ impl Task {
                 return Ok(true);
             }
         }
+
         flush.next_store = 0;
         if std::mem::take(&mut flush.has_sent) || engine.stages.delayed() > 0 {
             return Ok(true);
         }
+
         for at in 0..engine.nodes.len() {
             if engine.call(at, Callback::Release(Release::Commit))? {
                 flush.releasing = Some(at);

@@ -71,6 +71,7 @@ impl Task {
                 .count()
                 > 1
         };
+
         for clock in &mut self.engine.clocks.operators {
             let follows_merge = clock
                 .nodes
@@ -93,6 +94,7 @@ impl Task {
                 clock.latest = self.engine.stores.latest_time(store);
             }
         }
+
         let times = || clocks.iter().map(|clock| clock.latest);
         let is_outdated = |(at, known): &(Instant, Vec<i64>)| {
             now.saturating_duration_since(*at) >= HISTORY_INTERVAL
@@ -135,17 +137,20 @@ impl Task {
                 )
             })
             .collect();
+
         let is_reached = |(watermark, _): &(Arc<Watermark>, _)| {
             inputs
                 .iter()
                 .all(|(input, next)| next.as_ref() >= watermark.ends.get(&input.at))
         };
+
         // After a log was truncated, a later watermark may be reached first.
         let count = match &self.watermarks.ahead[..] {
             all @ [.., last] if is_reached(last) => all.len(),
             all => all.partition_point(is_reached),
         };
         let mut has_advanced = false;
+
         for (watermark, times) in self.watermarks.ahead.drain(..count) {
             let mut of_all = watermark.time;
             let mut of_active = watermark.active_time;
@@ -158,6 +163,7 @@ impl Task {
                     of_active = of_active.min(input.processed_time);
                 }
             }
+
             for (clock, seen) in self.engine.clocks.operators.iter_mut().zip(times) {
                 let mut of_all = match clock.kind {
                     // No source partition tells whether the last millisecond is complete.
@@ -173,6 +179,7 @@ impl Task {
                     );
                     clock.latest = clock.latest.max(of_all);
                 }
+
                 let time = of_all.max(seen.min(of_active)).min(clock.latest);
                 if clock.watermark.is_some_and(|known| known < time) {
                     (clock.watermark, has_advanced) = (Some(time), true);
@@ -289,6 +296,7 @@ impl Task {
                 .then_some((TimeEntry::RetimedResults, 0)),
         );
         needed.extend(is_retimed.then_some((TimeEntry::RetimedInput, 0)));
+
         for OperatorClock {
             name,
             kind,
@@ -313,6 +321,7 @@ impl Task {
                 .extend((*stream_time >= 0).then_some((TimeEntry::StreamTime(name), *stream_time)));
             optional.extend((latest > stream_time).then_some((TimeEntry::Latest(name), *latest)));
         }
+
         needed
             .iter()
             .chain(&optional)
@@ -328,6 +337,7 @@ impl Task {
             self.inputs.partitions[input].is_retimed |=
                 metadata.get(TimeEntry::RetimedInput).is_some();
         }
+
         for clock in &mut self.engine.clocks.operators {
             let (time, latest) = match clock.kind {
                 ClockKind::Retention(_) => (metadata.get(TimeEntry::Retention(&clock.name)), None),

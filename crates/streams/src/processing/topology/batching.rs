@@ -18,6 +18,7 @@ enum OrderingPoint {
 pub(super) fn annotate(plan: &mut Plan) {
     // How many paths lead from each operator to each place. Two are as good as more.
     let mut paths: Vec<HashMap<OrderingPoint, u8>> = vec![HashMap::new(); plan.nodes.len()];
+
     // Parents come before their children.
     for at in (0..plan.nodes.len()).rev() {
         let node = &plan.nodes[at];
@@ -25,6 +26,7 @@ pub(super) fn annotate(plan: &mut Plan) {
         for store in &node.stores {
             places.insert(OrderingPoint::Store(store.to_string()), 1);
         }
+
         match &node.kind {
             PlanKind::Sink(SinkTopic::One(topic)) => {
                 places.insert(OrderingPoint::Topic(topic.name.to_string()), 1);
@@ -39,12 +41,14 @@ pub(super) fn annotate(plan: &mut Plan) {
             }
             PlanKind::Processor { sees_time: false } | PlanKind::Source { .. } => {}
         }
+
         for child in &node.children {
             for (place, count) in &paths[*child] {
                 let known = places.entry(place.clone()).or_default();
                 *known = (*known + count).min(2);
             }
         }
+
         plan.nodes[at].traits.by_record = places.values().any(|count| *count > 1);
         paths[at] = places;
     }

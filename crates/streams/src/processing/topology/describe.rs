@@ -30,6 +30,7 @@ pub(super) fn describe(plan: &Plan) -> String {
     for (at, node) in plan.nodes.iter().enumerate() {
         groups.entry(node.group).or_default().push(at);
     }
+
     let mut described = vec![
         DescribedNode {
             size: 1,
@@ -37,6 +38,7 @@ pub(super) fn describe(plan: &Plan) -> String {
         };
         plan.nodes.len()
     ];
+
     let mut text = "Topologies:\n ".to_owned();
     for (group, members) in groups {
         let global = plan.nodes[members[0]].make.is_none();
@@ -66,6 +68,7 @@ fn arrange(plan: &Plan, members: &[usize], described: &mut [DescribedNode]) -> V
             .copied()
             .find(|at| &*plan.nodes[*at].name == name)
     };
+
     for name in hash_set_order(hash_set_order(names)) {
         let Some(at) = by_name(name) else { continue };
         for parent in plan.nodes[at].parents.clone() {
@@ -76,6 +79,7 @@ fn arrange(plan: &Plan, members: &[usize], described: &mut [DescribedNode]) -> V
             grow(described, parent, sizes[at]);
         }
     }
+
     let sizes: Vec<usize> = described.iter().map(|node| node.size).collect();
     let mut order = members.to_vec();
     order.cold_sort_by(|left, right| {
@@ -111,6 +115,7 @@ fn write_node(text: &mut String, plan: &Plan, described: &[DescribedNode], at: u
             names.join(", ")
         }
     };
+
     let down = names(&described[at].children);
     let up = names(&described[at].parents);
     let name = &node.name;

@@ -168,6 +168,7 @@ impl Graph {
     fn add_boxed(&self, name: &str, parents: &[GraphId], write: Write) -> GraphId {
         let mut inner = self.lock();
         let id = inner.nodes.len();
+
         // Java counts once for each parent.
         inner.next_priority += u32::try_from(parents.len().max(1)).unwrap_or(1);
         let node = GraphNode {
@@ -269,6 +270,7 @@ impl Graph {
         for store in std::mem::take(&mut inner.user_stores) {
             builder.add_store(store);
         }
+
         inner.write(&mut builder);
         let plan = builder.finish().map_err(Error::Topology)?;
         Ok(Plan {
@@ -305,10 +307,12 @@ impl Inner {
                         .any(|topic| stream.topics.contains(topic))
                 })
             };
+
             let Some(first) = sources.iter().find(shared).copied() else {
                 sources.push(id);
                 continue;
             };
+
             let topics = stream.topics.join(", ");
             if self.nodes[first]
                 .stream
@@ -322,6 +326,7 @@ impl Inner {
                 self.problems
                     .push(format!("two sources read {topics} as different types"));
             }
+
             self.root_children.retain(|child| *child != id);
             for child in std::mem::take(&mut self.nodes[id].children) {
                 for parent in &mut self.nodes[child].parents {
@@ -341,6 +346,7 @@ impl Inner {
                 .iter()
                 .map(|id| Reverse((self.nodes[*id].priority, *id))),
         );
+
         while let Some(Reverse((_, id))) = next.pop() {
             let ready = self.nodes[id]
                 .parents
@@ -349,6 +355,7 @@ impl Inner {
             let Some(write) = self.nodes[id].write.take_if(|_| ready) else {
                 continue;
             };
+
             let GraphNode {
                 name,
                 parents,
@@ -357,6 +364,7 @@ impl Inner {
                 reads,
                 ..
             } = &self.nodes[id];
+
             let parents = parents
                 .iter()
                 .map(|parent| self.nodes[*parent].name.clone())
@@ -374,6 +382,7 @@ impl Inner {
             if let Some(role) = role {
                 builder.set_role(name, *role);
             }
+
             next.extend(
                 children
                     .iter()

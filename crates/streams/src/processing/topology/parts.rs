@@ -211,6 +211,7 @@ fn copartitioned(
             }
         }
     }
+
     // Sets that share a topic are one.
     let mut groups: Vec<BTreeSet<Arc<str>>> = Vec::new();
     for mut topics in by_store.into_values() {
@@ -219,6 +220,7 @@ fn copartitioned(
         }
         groups.push(topics);
     }
+
     groups.retain(|group| group.len() > 1);
     groups.cold_sort();
     groups
@@ -249,6 +251,7 @@ mod tests {
         read("others")
             .merge(&read("more"))
             .to("out", Produced::with(Str, Str));
+
         let parts = builder.build().unwrap().subtopologies("app");
         let groups: Vec<Vec<String>> = parts
             .iter()

@@ -62,6 +62,7 @@ impl Topology {
                 candidates.remove(own);
             }
         }
+
         let mut plan = (*self.0).clone();
         let mut read = BTreeSet::new();
         for node in plan.nodes.iter_mut().filter(|node| node.make.is_some()) {
@@ -71,6 +72,7 @@ impl Topology {
             else {
                 continue;
             };
+
             if let Some(pattern) = pattern {
                 topics.clear();
                 for topic in &candidates {
@@ -79,6 +81,7 @@ impl Topology {
                     }
                 }
             }
+
             if let Some(twice) = topics
                 .iter()
                 .find(|topic| !read.insert(topic.full_name(application_id)))

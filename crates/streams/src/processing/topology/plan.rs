@@ -208,10 +208,12 @@ impl Builder {
         for parent in &parents {
             self.nodes[*parent].children.push(at);
         }
+
         if self.index.insert(Arc::clone(&name), at).is_some() {
             self.problems
                 .push(format!("two operators are named `{name}`"));
         }
+
         let node = PlanNode {
             name,
             kind,
@@ -412,20 +414,24 @@ impl Builder {
                 ));
             }
         }
+
         if self.names_are_missing {
             self.problems
                 .push("`StreamsBuilder::generated_names` allows generated names".to_owned());
         }
+
         if !self.problems.is_empty() {
             return Err(self.problems);
         }
         self.number_groups();
+
         let mut plan = Plan {
             nodes: self.nodes,
             globals: self.globals,
             ..Plan::default()
         };
         let mut seen = HashSet::new();
+
         for node in &plan.nodes {
             for store in describe::java_set(&node.stores) {
                 let global = plan.globals.iter().any(|global| &*global.store == store);
@@ -434,6 +440,7 @@ impl Builder {
                 }
             }
         }
+
         batching::annotate(&mut plan);
         timing::annotate(&mut plan);
         Ok(plan)
@@ -449,6 +456,7 @@ impl Builder {
             at
         }
         let mut users: HashMap<Arc<str>, usize> = HashMap::new();
+
         for at in 0..self.nodes.len() {
             let mut others = self.nodes[at].parents.clone();
             for store in &self.nodes[at].stores {
@@ -462,6 +470,7 @@ impl Builder {
                 root[left.max(right)] = left.min(right);
             }
         }
+
         let mut numbers = HashMap::new();
         for at in 0..self.nodes.len() {
             let next = numbers.len();

@@ -19,6 +19,7 @@ pub(super) fn annotate(plan: &mut Plan) {
         };
         plan.nodes[at].traits.shares_stores =
             plan.nodes[at].stores.iter().any(|store| users(store) > 1);
+
         match (plan.nodes[at].role, &plan.nodes[at].parents[..]) {
             (Role::TableJoin, &[left, right]) => {
                 plan.nodes[at].traits.rejoins = !ancestors[left].is_disjoint(&ancestors[right]);
@@ -36,6 +37,7 @@ pub(super) fn annotate(plan: &mut Plan) {
             _ => {}
         }
     }
+
     if plan
         .nodes
         .iter()
@@ -72,6 +74,7 @@ fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) 
                 .filter(|store| !node.owned.contains(store))
         })
         .collect();
+
     let owners = plan.nodes.iter().zip(ancestors);
     let owners = owners.filter(|(node, _)| node.owned.iter().any(|store| read.contains(store)));
     let before: HashSet<&Arc<str>> = owners
@@ -115,10 +118,12 @@ fn solve(plan: &Plan, together: &[Vec<usize>]) -> Option<Vec<usize>> {
                 .map(|parent| stages[*parent] + calls(*parent));
             stages[at] = behind.fold(stages[at], usize::max);
         }
+
         for group in together {
             let latest = group.iter().map(|at| stages[*at]).max().unwrap_or(0);
             group.iter().for_each(|at| stages[*at] = latest);
         }
+
         if stages.iter().any(|stage| *stage > maximum) {
             return None;
         }

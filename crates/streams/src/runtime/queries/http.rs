@@ -126,6 +126,7 @@ impl Queries {
                 "serving queries on {address} only, but others will ask at {host}; see `Queries::serve_on`"
             );
         }
+
         let context = |error: io::Error| {
             io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
         };
@@ -143,6 +144,7 @@ impl Queries {
                 .ok()
                 .and_then(|shared| Some(shared.config.host.clone()?.name)),
         );
+
         let (stop, stopped) = oneshot::channel();
         let stopped = async {
             let _ = stopped.await;
@@ -203,6 +205,7 @@ async fn serve_page(queries: &Queries, body: &[u8]) -> Result<Response, (StatusC
     let shared = queries
         .shared()
         .map_err(|_| not_served("is not running".into()))?;
+
     // The address of an instance that has ended may belong to another application now.
     if request.application != shared.config.application_id {
         return Err(not_served(format!(
@@ -210,6 +213,7 @@ async fn serve_page(queries: &Queries, body: &[u8]) -> Result<Response, (StatusC
             shared.config.application_id
         )));
     }
+
     let unknown = |_| {
         not_served(format!(
             "has a topology without the store `{}`",
@@ -235,6 +239,7 @@ async fn serve_page(queries: &Queries, body: &[u8]) -> Result<Response, (StatusC
         max_bytes: request.max_bytes.min(MAX_PAGE_BYTES),
         max_lag: request.max_lag,
     };
+
     if !request
         .store
         .partitions(&shared)
@@ -245,6 +250,7 @@ async fn serve_page(queries: &Queries, body: &[u8]) -> Result<Response, (StatusC
             request.partition
         )));
     }
+
     match routing::read_here(shared, &request).await {
         Ok(PageResponse::Page { page, lag }) => {
             let entries = page.entries.into_iter().map(EntryBody::from).collect();
@@ -297,6 +303,7 @@ pub(super) async fn request(
         max_bytes: request.max_bytes,
         max_lag: request.max_lag,
     };
+
     let body = serde_json::to_vec(&body).expect("a request has only text and numbers");
     let sent = match &queries.transport {
         Some(transport) => transport.send(host, application, body, timeout).await,
@@ -313,6 +320,7 @@ pub(super) async fn request(
             send(queries, &url, body, timeout).await
         }
     };
+
     let (status, body) = match sent {
         Ok(response) => response,
         Err(reason) => return Ok(PageResponse::NotServed(reason)),
@@ -323,6 +331,7 @@ pub(super) async fn request(
             .take(500)
             .collect::<String>()
     };
+
     match StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY) {
         StatusCode::OK => {
             let PageBody { entries, next, lag } = serde_json::from_slice(&body)
@@ -368,10 +377,12 @@ async fn send(
         .as_ref()
         .map(|tls| tls.files().clone())
         .unwrap_or_default();
+
     let mut call = client.request(web::Method::POST, url, PATH);
     if let Some(secret) = &queries.secret {
         call = call.header("Authorization", secret);
     }
+
     let response = call
         .json(body)
         .send()

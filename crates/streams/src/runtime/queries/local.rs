@@ -60,6 +60,7 @@ impl QueriedStore {
                 subtopology,
             })
         };
+
         let all = || {
             plan.globals
                 .iter()
@@ -134,6 +135,7 @@ impl PageRequest {
                 .config
                 .state
                 .page(store, &self.selection, self.after.clone(), self.max_bytes)?;
+
         // The task may have left meanwhile, and its store may have been cleared.
         Ok(self
             .replica(shared)
@@ -152,6 +154,7 @@ impl PageRequest {
         else {
             return Ok(None);
         };
+
         // A standby has only the stores with a changelog.
         match (
             shared

@@ -101,6 +101,7 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
             max_bytes: PAGE_BYTES,
             max_lag: None,
         };
+
         let Format { name, keys, values } = &self.format;
         let mut entries = Vec::new();
         loop {
@@ -114,11 +115,13 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
                     host,
                 });
             };
+
             for entry in page.entries {
                 let read = decode(keys, name, &entry.key)
                     .and_then(|key| Ok((key, decode(values, name, &entry.value)?)));
                 entries.push(read.map_err(|failure| self.error(failure))?);
             }
+
             if page.next.is_none() {
                 return Ok(entries);
             }

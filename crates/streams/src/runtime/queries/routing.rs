@@ -37,6 +37,7 @@ pub(super) async fn fetch(
                 other_hosts(&shared, request),
             )
         };
+
         if hosts.is_empty() {
             reasons.push("no other is known to have it: the group is rebalancing, or its owner has no `application.server`".into());
         }
@@ -58,6 +59,7 @@ pub(super) async fn fetch(
                 PageResponse::NotServed(reason) => reasons.push(format!("{host} {reason}")),
             }
         }
+
         if Instant::now() >= deadline {
             let store = request.store.spec.name.to_string();
             let partition = request.partition;

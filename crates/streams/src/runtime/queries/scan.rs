@@ -246,6 +246,7 @@ impl Merge {
                     self.source.store.invalid("this scan has failed before"),
                 ));
             }
+
             while self.partitions.is_none() || !self.drained.is_empty() {
                 Box::pin(self.fetch()).await?;
             }
@@ -261,6 +262,7 @@ impl Merge {
             let Some((_, partition)) = head else {
                 return Ok(None);
             };
+
             let buffered = self.buffered(partition);
             let entry = buffered.entries.pop_front();
             let lag = buffered.lag;
@@ -281,6 +283,7 @@ impl Merge {
                 .into_iter()
                 .collect_set();
         }
+
         let begin = || {
             self.drained
                 .iter()
@@ -299,6 +302,7 @@ impl Merge {
             max_bytes: (SCAN_BYTES / partitions.len()).clamp(MIN_PAGE_BYTES, MAX_PAGE_BYTES),
             max_lag: source.max_lag,
         };
+
         let requests: Vec<PageRequest> = self
             .drained
             .iter()
@@ -312,6 +316,7 @@ impl Merge {
                     .shared()
                     .is_ok_and(|shared| request.replica(&shared).is_ok())
         };
+
         if requests.len() == 1 || requests.iter().all(is_local_lookup) {
             for request in &requests {
                 let fetched = routing::fetch(&self.source.queries, request).await?;
@@ -319,6 +324,7 @@ impl Merge {
             }
             return Ok(());
         }
+
         let mut fetches = JoinSet::new();
         for request in requests {
             let queries = source.queries.clone();
@@ -326,6 +332,7 @@ impl Merge {
                 async move { (request.partition, routing::fetch(&queries, &request).await) },
             );
         }
+
         while let Some(joined) = fetches.join_next().await {
             let (partition, fetched) = joined.map_err(|error| QueryError::State(error.into()))?;
             self.add_page(partition, fetched?);
@@ -383,6 +390,7 @@ impl Source {
             max_bytes: MAX_PAGE_BYTES,
             max_lag: self.max_lag,
         };
+
         match request.is_lookup().then(|| request.read(&shared))? {
             Ok(PageResponse::Page { mut page, lag }) => {
                 Some(Ok(page.entries.pop().map(|entry| (entry, partition, lag))))

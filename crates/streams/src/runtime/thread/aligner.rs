@@ -60,20 +60,24 @@ impl Aligner {
             up_to: None,
         });
         let component = tasks.component(group[0]);
+
         // Opening a task ends by itself. Whoever went ahead meanwhile would make its records late.
         if tasks.writes_for_others(component)
             && tasks.opening().any(|id| tasks.component(*id) == component)
         {
             return CLOSED;
         }
+
         if group.iter().all(|id| tasks.active[id].task.waiting() == 0) {
             self.waits.remove(&component);
             return CLOSED;
         }
+
         let records = self.covered(tasks, consumer, group);
         if records == 0 {
             return CLOSED;
         }
+
         let max_idle = self.shared.tuning.max_task_idle;
         let mut inputs = Vec::new();
         for id in group {
@@ -92,6 +96,7 @@ impl Aligner {
                     })
                 };
             }
+
             // A task whose calls are at their limit takes nothing, and the others must not get ahead of it.
             let step = if running.task.makes_calls() {
                 1
@@ -104,6 +109,7 @@ impl Aligner {
                 _ => Input::Lagging,
             });
         }
+
         if let Some(up_to) = alignment::up_to(inputs.iter().copied()) {
             self.waits.remove(&component);
             return Ok(StepBound {
@@ -111,6 +117,7 @@ impl Aligner {
                 up_to: Some(up_to),
             });
         }
+
         // A partition without a leader must not stop the others for ever.
         let wait = self.waits.entry(component).or_insert(Wait {
             since: now,
@@ -119,6 +126,7 @@ impl Aligner {
         if now.saturating_duration_since(wait.since) < MAX_ALIGNMENT_WAIT {
             return CLOSED;
         }
+
         let goes_ahead = inputs
             .iter()
             .any(|input| matches!(input, Input::Buffered { .. }));
@@ -137,6 +145,7 @@ impl Aligner {
                     .join(", ")
             );
         }
+
         Ok(StepBound {
             records,
             up_to: alignment::up_to(inputs.into_iter().filter(|input| *input != Input::Lagging)),
@@ -152,6 +161,7 @@ impl Aligner {
         if reader.is_none() && !looks_up {
             return usize::MAX;
         }
+
         let is_awaited = |topic: &str| {
             reader.is_some_and(|reader| reader.topics.contains(topic))
                 || (looks_up && self.shared.has_other_writer(topic))
@@ -164,10 +174,12 @@ impl Aligner {
         if empty.peek().is_none() {
             return usize::MAX;
         }
+
         let Some(barrier) = self.shared.barriers.last(component) else {
             self.shared.barriers.request(component);
             return 0;
         };
+
         let is_reached = empty.all(|at| {
             consumer.position(at).map(|next| next.offset) >= barrier.after.get(at).copied()
         });

@@ -74,16 +74,19 @@ impl StreamThread {
             next_rebalance,
             ..
         } = given;
+
         if let Some(hosts) = hosts {
             self.shared.set_hosts(hosts);
         }
         self.group.assign(tasks, generation);
+
         // A standby lets go of the state first, so that its task can open.
         standbys.retain(|id| {
             self.tasks.layout.part(id.subtopology).is_some()
                 && !self.group.assigned.contains_key(id)
         });
         self.standbys.keep(&standbys);
+
         let adopted = self.adopt().await;
         self.group.schedule_rebalance(next_rebalance);
         self.request_rebalance_if_due(Instant::now());
@@ -113,6 +116,7 @@ impl StreamThread {
         if given.len() < self.group.assigned.len() {
             self.shared.check_topics.notify_one();
         }
+
         let before = std::mem::replace(&mut self.tasks.runnable, given);
         self.backlogs
             .begin(&self.shared.dataflow, &self.tasks, &before);
@@ -164,6 +168,7 @@ impl StreamThread {
         {
             return Err(client::Error::UnknownTopic(topic.to_string()).into());
         }
+
         let mut opened = opened?;
         opened.task.attach(self.task_host().await?);
         let starts = &opened.starts;
@@ -179,6 +184,7 @@ impl StreamThread {
                 return Err(client::Error::Awaited { what: "a task without the deleted topic".to_owned() }.into());
             }
         }
+
         if opened.has_new_start {
             self.commits.due_at = Instant::now();
         }
@@ -189,6 +195,7 @@ impl StreamThread {
             id,
             ActiveTask::new(opened, DisorderMarker::of(&self.shared, id)),
         );
+
         // The task may be behind the slice of its cycle.
         self.cycles
             .reset(self.shared.dataflow.component(id.subtopology));
@@ -212,6 +219,7 @@ impl StreamThread {
         {
             cluster.topic(&topic, OnUnknownTopic::Create).await?;
         }
+
         let partitions = move |topic: &str| {
             u32::try_from(cluster.metadata().topics.get(topic)?.partitions.len()).ok()
         };

@@ -35,6 +35,7 @@ impl Backlogs {
                     .keys()
                     .filter(|id| parts.contains(&id.subtopology))
             };
+
             if ids().count() < 2 || !ids().all(|id| tasks.runnable.contains_key(id)) {
                 self.0.remove(component);
             } else if !ids().any(|id| before.contains_key(id)) {

@@ -105,11 +105,13 @@ impl StreamThread {
         if now >= self.commits.due_at {
             return Some(Scope::All);
         }
+
         let has_news = || {
             self.tasks.active.iter().any(|(id, running)| {
                 self.is_awaited(id) && running.needs_commit(&self.inputs.consumer)
             })
         };
+
         // A transaction has the records of all tasks.
         let scope = if self.shared.config.is_exactly_once() {
             Scope::All
@@ -173,6 +175,7 @@ impl StreamThread {
             (scope == Scope::All || self.is_awaited(id))
                 && self.tasks.active[id].needs_commit(&self.inputs.consumer)
         });
+
         let deadline = Some(
             Instant::now()
                 + MAX_CLOSING_TIME.min(self.shared.producer.config.transaction_timeout / 10),
@@ -185,6 +188,7 @@ impl StreamThread {
                 .task
                 .close_windows_until(deadline);
         }
+
         self.drain(ids.clone()).await?;
         let mut pending = PendingCommit {
             scope,
@@ -192,6 +196,7 @@ impl StreamThread {
             offsets: BTreeMap::new(),
         };
         let is_exactly_once = self.shared.config.is_exactly_once();
+
         for id in ids {
             let running = self
                 .tasks
@@ -200,10 +205,12 @@ impl StreamThread {
                 .expect("it was there a moment ago");
             let commit = running.task.prepare_commit();
             self.shared.metrics.count_drops(running.task.take_drops());
+
             let mut commit = commit?;
             let mut records = std::mem::take(&mut commit.records);
             let changes = self.outputs.take_logged(&mut records);
             self.outputs.send(&records).await?;
+
             let logged = self.outputs.send_logged(&changes).await?;
             for at in running.inputs.keys() {
                 let processed = commit
@@ -215,6 +222,7 @@ impl StreamThread {
                 else {
                     continue;
                 };
+
                 // With its offsets, the group checks that the stream thread still has the tasks. So a transaction commits
                 // all of them.
                 if is_exactly_once
@@ -262,6 +270,7 @@ impl StreamThread {
                 self.send_joined(self.tasks.component(group[0]), outputs)
                     .await?;
             }
+
             if has_more {
                 // A stop that has run out of time ends the commit here.
                 tokio::task::yield_now().await;
@@ -287,6 +296,7 @@ impl StreamThread {
             }
             self.shared.metrics.committed(began.elapsed());
         }
+
         let Some(PendingCommit {
             scope,
             commits,
@@ -295,6 +305,7 @@ impl StreamThread {
         else {
             return Ok(None);
         };
+
         let mut has_advanced = false;
         for (at, CommittedOffset { offset, .. }) in offsets {
             let Some(running) = self
@@ -308,6 +319,7 @@ impl StreamThread {
             has_advanced |= running.committed.insert(at.clone(), offset).unwrap_or(0) < offset;
             self.purger.note_committed(&self.shared, at, offset);
         }
+
         let mut batches = Vec::with_capacity(commits.len());
         for (id, commit, logged) in commits {
             let Some(running) = self.tasks.active.get_mut(&id) else {
@@ -321,10 +333,12 @@ impl StreamThread {
             running.has_worked = running.task.has_due_results();
             self.tasks.uncommitted -= std::mem::take(&mut running.uncommitted);
         }
+
         if !batches.is_empty() {
             // One large batch becomes a file at once. Several smaller ones would take the way through the journal.
             self.shared.config.state.write(WriteBatch::merge(batches))?;
         }
+
         self.tasks.budget.set(self.tasks.uncommitted);
         self.schedule(scope, has_advanced);
         self.purger.purge_if_due(&self.shared);
@@ -336,10 +350,12 @@ impl StreamThread {
         let Some(PendingCommit { offsets, .. }) = &mut self.commits.pending else {
             return Ok(None);
         };
+
         // A topic that a pattern has matched can be deleted at any time. The group refuses its offsets from then on.
         let layout = self.shared.layout();
         offsets.retain(|at, _| layout.inputs.contains(&at.topic));
         check_topics(&self.shared, &layout, offsets)?;
+
         let is_outdated =
             |layout: &Layout| offsets.keys().any(|at| !layout.inputs.contains(&at.topic));
         let member = self.group.member.metadata();
@@ -371,6 +387,7 @@ impl StreamThread {
         if scope == Scope::Awaited {
             return;
         }
+
         let is_idle = || {
             self.tasks.active.values().all(|running| {
                 running.task.waiting() == 0 && !running.expects_records(&self.inputs.consumer)
@@ -379,6 +396,7 @@ impl StreamThread {
         if self.tasks.opening().next().is_none() && (has_advanced || self.is_paused || is_idle()) {
             self.retry.on_progress(now);
         }
+
         self.commits
             .catch_up
             .on_commit(now, || self.tasks.backlog(&self.inputs.consumer));

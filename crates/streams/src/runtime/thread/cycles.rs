@@ -62,6 +62,7 @@ impl StreamThread {
             sent_up_to: BTreeMap::new(),
         };
         let slice = self.cycles.0.entry(component).or_insert_with(first);
+
         let Some(next) = group
             .iter()
             .filter_map(|id| self.tasks.active[id].task.next_time())
@@ -69,6 +70,7 @@ impl StreamThread {
         else {
             return Ok(slice.end);
         };
+
         if next <= slice.end
             || group
                 .iter()
@@ -76,6 +78,7 @@ impl StreamThread {
         {
             return Ok(slice.end);
         }
+
         if slice.has_sent {
             self.look_up_sent(component, group).await?;
         }
@@ -106,6 +109,7 @@ impl StreamThread {
         if postponed.is_some() {
             return Ok(());
         }
+
         let topics = &self.shared.dataflow.cycles[&component].topics;
         let inputs = group
             .iter()
@@ -121,6 +125,7 @@ impl StreamThread {
             IsolationLevel::ReadUncommitted,
         )
         .await?;
+
         if let Some(slice) = self.cycles.0.get_mut(&component) {
             (slice.has_sent, slice.sent_up_to) = (false, sent_up_to);
         }

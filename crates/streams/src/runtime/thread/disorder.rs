@@ -23,6 +23,7 @@ impl DisorderMarker {
         let ([source], []) = (&part.sources[..], &part.repartition_sources[..]) else {
             return None;
         };
+
         let is_held = |topic: &&Arc<str>| {
             shared
                 .watermarks

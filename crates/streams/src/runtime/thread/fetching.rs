@@ -63,6 +63,7 @@ impl Inputs {
         let Ok(Ok(ends)) = tokio::time::timeout(END_OFFSETS_TIMEOUT, ends).await else {
             return;
         };
+
         for (at, buffer) in tasks
             .active
             .values_mut()
@@ -97,16 +98,19 @@ impl Inputs {
                 return Ok(self.consumer.skip_unreadable());
             }
         };
+
         let at = batch.at.clone();
         let Some(&id) = self.readers.get(&at) else {
             return Ok(true);
         };
+
         let expected = usize::try_from(batch.batch().record_count)
             .unwrap_or(0)
             .min(MAX_EXPECTED_RECORDS);
         let mut records = Vec::with_capacity(expected);
         let mut bytes = 0;
         let mut broken = None;
+
         for record in batch.records() {
             match record {
                 Ok(record) => {
@@ -117,6 +121,7 @@ impl Inputs {
                 Err(error) => broken = Some(error),
             }
         }
+
         self.shared.metrics.polled.add(records.len() as u64);
         let running = tasks
             .active
@@ -163,6 +168,7 @@ impl Inputs {
             record: None,
             error: &cause,
         };
+
         match self.shared.config.errors.decide(&failed) {
             Decision::Fail => Err(error.into()),
             // There is no record that could be sent to a topic, and nothing tells how many there were.

@@ -40,6 +40,7 @@ impl StreamThread {
                     && !running.task.awaits_watermark()
                     && !running.needs_commit(&self.inputs.consumer)
             });
+
         let now = Instant::now();
         if !is_steady {
             self.status.busy_at = now;

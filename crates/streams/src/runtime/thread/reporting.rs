@@ -41,6 +41,7 @@ impl StreamThread {
         {
             self.request_rebalance_if_due(now);
         }
+
         if now >= self.status.report_at {
             self.status.report_at = now
                 + if self.group.next_rebalance == NextRebalance::Never {
@@ -58,6 +59,7 @@ impl StreamThread {
             self.inputs.drops.report(now_ms());
             self.request_rebalance_if_due(now);
         }
+
         self.report_activity();
         if self.group.next_rebalance == NextRebalance::Never {
             MAX_SLEEP
@@ -83,6 +85,7 @@ impl StreamThread {
             _ if self.tasks.active.len() < self.tasks.runnable.len() => Activity::Restoring,
             GroupPhase::Stable => Activity::Running,
         };
+
         if std::mem::replace(&mut self.status.activity, activity) != activity {
             self.shared
                 .lifecycle

@@ -33,6 +33,7 @@ impl StreamThread {
         {
             return Ok(PAUSE);
         }
+
         let mut pause = MAX_SLEEP;
         if !self.is_paused {
             let ids = self.tasks.in_components();
@@ -67,6 +68,7 @@ impl StreamThread {
             }
             bound.up_to = Some(bound.up_to.map_or(end, |up_to| up_to.min(end)));
         }
+
         self.tasks.align_results(group);
         let mut pause = MAX_SLEEP;
         let mut outputs = Vec::with_capacity(group.len());
@@ -84,6 +86,7 @@ impl StreamThread {
             pause = pause.min(self.step_task(*id, bound, &mut records)?);
             outputs.push(records);
         }
+
         self.send_joined(component, outputs).await?;
         Ok(pause)
     }
@@ -119,6 +122,7 @@ impl StreamThread {
         } else {
             running.step_size.records().min(bound.records)
         };
+
         // Only after the others have waited too long for this task does it get here with a time.
         let max_idle = self.shared.tuning.max_task_idle;
         if size > 0
@@ -127,6 +131,7 @@ impl StreamThread {
         {
             size = 0;
         }
+
         // Nothing tells that a partition has turned out to be empty.
         let retry = if waiting > 0 { SHORT_PAUSE } else { MAX_SLEEP };
         if bound
@@ -135,12 +140,14 @@ impl StreamThread {
         {
             size = 0;
         }
+
         if size == 0
             && running.task.pending_calls() == 0
             && running.timer.is_none_or(|timer| timer > began)
         {
             return Ok(retry.min(running.until_timer(began)));
         }
+
         let mut limit = match bound.up_to {
             // The records up to this time are at most a step of each input, so no deadline is needed. It would let the
             // others get ahead.
@@ -152,10 +159,12 @@ impl StreamThread {
             .tuning
             .has_large_results
             .then_some(MAX_RESULT_BYTES);
+
         let wall_time = now_ms();
         self.control
             .is_in_record
             .store(size == 1, Ordering::Relaxed);
+
         let progress = running.task.advance(wall_time, limit, records);
         self.control.is_in_record.store(false, Ordering::Relaxed);
         self.shared.metrics.count_drops(running.task.take_drops());
@@ -163,11 +172,13 @@ impl StreamThread {
         if let Some(disorder) = &mut running.disorder {
             disorder.mark(&self.shared, records);
         }
+
         let processed = waiting - running.task.waiting();
         self.shared.metrics.processed.add(processed as u64);
         self.commits.has_progress |= processed > 0;
         let before = std::mem::replace(&mut running.uncommitted, running.task.uncommitted_bytes());
         self.tasks.uncommitted = self.tasks.uncommitted + running.uncommitted - before;
+
         let bytes = running.uncommitted.saturating_sub(before)
             + records.iter().map(outputs::size).sum::<usize>();
         running.step_size.learn(processed, began.elapsed(), bytes);
@@ -175,6 +186,7 @@ impl StreamThread {
             || !records.is_empty()
             || running.uncommitted > 0
             || running.task.pending_calls() > 0;
+
         let pause = match progress {
             Progress::NeedsInput { until } | Progress::AwaitsCalls { until } => {
                 running.set_timer(until, wall_time, began);
@@ -194,6 +206,7 @@ impl StreamThread {
             }
         };
         self.inputs.regulate(running)?;
+
         // A task that has run empty may have held the others of its group back.
         Ok(if processed > 0 && bound.up_to.is_some() {
             Duration::ZERO

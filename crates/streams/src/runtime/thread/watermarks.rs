@@ -31,6 +31,7 @@ impl StreamThread {
         if shared.watermarks.is_empty() || self.is_paused || self.commits.pending.is_some() {
             return;
         }
+
         let now = Instant::now();
         let mut is_waiting = false;
         for (
@@ -51,6 +52,7 @@ impl StreamThread {
             else {
                 continue;
             };
+
             if task.is_retimed(&|topic| shared.tuning.writers.has_written(topic)) {
                 slot.is_retimed.store(true, Ordering::Relaxed);
             }
@@ -62,9 +64,11 @@ impl StreamThread {
             {
                 task.offer_watermark(last_watermark.insert(Arc::clone(latest)));
             }
+
             *has_worked |= task.pass_watermarks(&|at| Some(consumer.position(at)?.offset));
             is_waiting = true;
         }
+
         // The reader may be in another instance.
         is_waiting |= shared
             .watermarks

@@ -85,16 +85,19 @@ impl Disk {
                 error => format!("cannot open the state in {}: {error}", folder.display()).into(),
             }
         };
+
         let database = Database::builder(&folder)
             .worker_threads(WORKERS)
             .cache_size(memory / 16 * 3)
             .open()
             .map_err(context)?;
+
         // Partitioned indexes and filters are read piece by piece through the cache, whatever the size of the state.
         let partitioned = || PartitioningPolicy::new([false, true]);
         let compaction = Leveled::default()
             .with_l0_threshold(FILES_PER_COMPACTION)
             .with_table_target_size(memtable_size(memory).max(MIN_FILE_SIZE));
+
         // A folder keeps the options with which it was created.
         let options = || {
             KeyspaceCreateOptions::default()
@@ -103,6 +106,7 @@ impl Disk {
                 .index_block_partitioning_policy(partitioned())
                 .filter_block_partitioning_policy(partitioned())
         };
+
         let entries = database.keyspace("entries", options).map_err(context)?;
         let unflushed = AtomicU64::new(database.write_buffer_size());
         Ok(Self {
@@ -155,12 +159,14 @@ impl Disk {
                 changes.remove(&self.entries, key);
             }
         }
+
         for (key, value) in &batch.entries {
             match value {
                 Some(value) => changes.insert(&self.entries, key.as_ref(), value.as_ref()),
                 None => changes.remove(&self.entries, key.as_ref()),
             }
         }
+
         changes.commit().map_err(|error| self.explain(error))?;
         self.limit_memtable(added)
     }
@@ -172,6 +178,7 @@ impl Disk {
             .entries
             .start_ingestion()
             .map_err(|error| self.explain(error))?;
+
         for (key, value) in &batch.entries {
             let comes_before = |cleared: &fjall::Result<UserKey>| {
                 cleared.as_ref().map_or(true, |cleared| **cleared < **key)
@@ -185,6 +192,7 @@ impl Disk {
                 None => files.write_tombstone(key.as_ref())?,
             }
         }
+
         for cleared in cleared {
             files.write_tombstone(cleared?)?;
         }
@@ -200,12 +208,14 @@ impl Disk {
             .filter(|(from, to)| from < to)
             .collect();
         sorted.sort_unstable();
+
         for (from, to) in sorted {
             match ranges.last_mut() {
                 Some((_, end)) if &from[..] <= *end => *end = (*end).max(&to[..]),
                 _ => ranges.push((&from[..], &to[..])),
             }
         }
+
         ranges
             .into_iter()
             .flat_map(move |(from, to)| self.entries.range(from..to))
@@ -381,6 +391,7 @@ mod tests {
         let disk = Disk::open(folder.path(), MEMORY).unwrap();
         disk.write(entries(0..10)).unwrap();
         disk.ingest(entries(8..12)).unwrap();
+
         let rewritten = vec![(key(3), None), (key(5), Some(key(50)))];
         disk.write(WriteBatch {
             cleared: vec![(key(4), key(7))],
@@ -388,6 +399,7 @@ mod tests {
         })
         .unwrap();
         drop(disk);
+
         let disk = Disk::open(folder.path(), MEMORY).unwrap();
         let expected = [0, 1, 2, 5, 7, 8, 9, 10, 11];
         assert_eq!(numbers(&disk, Order::Ascending), expected);
@@ -405,6 +417,7 @@ mod tests {
         let disk = Disk::open(folder.path(), MEMORY).unwrap();
         let large = LARGE as u32;
         disk.write(entries(0..10)).unwrap();
+
         let rewritten = (5..large + 5)
             .map(|number| (key(number), Some(key(number + 1))))
             .collect();
@@ -418,6 +431,7 @@ mod tests {
             entries: vec![(key(6), Some(key(60)))],
         })
         .unwrap();
+
         let check = |disk: &Disk| {
             let values = [4, 5, 6, 7].map(|number| disk.get(&key(number)).unwrap());
             assert_eq!(values, [None, Some(key(6)), Some(key(60)), Some(key(8))]);
@@ -437,6 +451,7 @@ mod tests {
         let disk = Disk::open(folder.path(), MEMORY).unwrap();
         let large = LARGE as u32;
         disk.write(entries(0..large * 2)).unwrap();
+
         // The ranges overlap, and are not in order.
         let cleared = vec![
             (key(9), key(large * 2 - 5)),
@@ -448,6 +463,7 @@ mod tests {
             ..entries(10..12)
         })
         .unwrap();
+
         let expected: Vec<u32> = (0..7)
             .chain(10..12)
             .chain(large * 2 - 5..large * 2)
@@ -490,6 +506,7 @@ mod tests {
             .flat_map(|&n| [long(1, n, 0), long(1, n, 7), long(1, n, 9), long(2, n, 7)])
             .collect();
         keys.sort();
+
         let mut chance = testkit::seed();
         let mut below = |limit: usize| {
             chance = chance
@@ -497,12 +514,14 @@ mod tests {
                 .wrapping_add(1_442_695_040_888_963_407);
             (chance >> 33) as usize % limit
         };
+
         for round in 0..40 {
             let mut batch = WriteBatch::default();
             let [from, to] = [0; 2].map(|_| keys[below(keys.len())].clone());
             if from < to && round % 2 == 0 {
                 batch.cleared.push((from, to));
             }
+
             for changed in &keys {
                 match below(6) {
                     0 => batch.entries.push((changed.clone(), None)),
@@ -510,6 +529,7 @@ mod tests {
                     _ => {}
                 }
             }
+
             memory.write(batch.clone()).unwrap();
             if round % 10 == 9 {
                 disk.ingest(batch)
@@ -517,6 +537,7 @@ mod tests {
                 disk.write(batch)
             }
             .unwrap();
+
             let snapshot = disk.snapshot();
             for key in &keys {
                 let expected = memory.get(key).unwrap();
@@ -524,6 +545,7 @@ mod tests {
                     (disk.get(key).unwrap(), snapshot.get(key).unwrap()),
                     (expected.clone(), expected)
                 );
+
                 let to = &keys[below(keys.len())];
                 let order = [Order::Ascending, Order::Descending][below(2)];
                 let scan = |backend: &dyn Backend| -> Vec<_> {

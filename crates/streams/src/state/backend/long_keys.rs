@@ -86,6 +86,7 @@ pub(super) fn shorten(
     if buckets.is_empty() {
         return Ok(batch);
     }
+
     for (head, bucket) in &mut buckets {
         *bucket = get_stored(head)?
             .map(decode)
@@ -99,6 +100,7 @@ pub(super) fn shorten(
                 .any(|(from, to)| (from..to).contains(&&key))
         });
     }
+
     let mut entries = Vec::with_capacity(batch.entries.len());
     for (key, value) in batch.entries {
         match (buckets.get_mut(&head(&key)), value) {
@@ -107,12 +109,14 @@ pub(super) fn shorten(
             (None, value) => entries.push((key, value)),
         }
     }
+
     entries.extend(
         buckets
             .into_iter()
             .map(|(head, bucket)| (head, encode(&bucket))),
     );
     sort_entries(&mut entries);
+
     // A bucket at the edge of a range is written again, with what is left of it.
     let cleared = batch
         .cleared
@@ -145,6 +149,7 @@ fn decode(mut stored: Bytes) -> Result<Bucket, BoxError> {
         return Ok(Bucket::from([(Bytes::new(), stored)]));
     }
     stored.advance(MARKER.len());
+
     let part = |stored: &mut Bytes| {
         let length = stored
             .try_get_u64()
@@ -155,6 +160,7 @@ fn decode(mut stored: Bytes) -> Result<Bucket, BoxError> {
             .map(|length| stored.split_to(length))
             .ok_or("an entry with a long key is damaged")
     };
+
     let mut bucket = Bucket::new();
     while !stored.is_empty() {
         bucket.insert(part(&mut stored)?, part(&mut stored)?);

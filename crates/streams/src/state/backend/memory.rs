@@ -96,6 +96,7 @@ impl Scan<'_> {
             self.finished = true;
             return;
         }
+
         let map = self.map.read().unwrap_or_else(PoisonError::into_inner);
         let range = map.range((self.from.clone(), self.to.clone()));
         let copy = |(key, value): (&Bytes, &Bytes)| (key.clone(), value.clone());
@@ -105,6 +106,7 @@ impl Scan<'_> {
         };
         self.finished = self.chunk.len() < self.size;
         self.size = (self.size * 4).min(MAX_CHUNK);
+
         if let Some((last, _)) = self.chunk.back() {
             match self.order {
                 Order::Ascending => self.from = Bound::Excluded(last.clone()),
@@ -179,6 +181,7 @@ mod tests {
             entries: vec![(key(number), Some(key(number)))],
         };
         memory.write(write(1)).unwrap();
+
         let snapshot = memory.snapshot();
         memory.write(write(2)).unwrap();
         assert_eq!(snapshot.scan(key(0), key(9), Order::Descending).count(), 1);
@@ -203,6 +206,7 @@ mod tests {
                 entries,
             })
             .unwrap();
+
         let entries = vec![(key(4), Some(key(4))), (key(9), None)];
         memory
             .write(WriteBatch {

@@ -56,6 +56,7 @@ impl Stores {
         if store.spec.kind.retention().is_some() {
             return Ok(self.flush_windows(id));
         }
+
         let revisions = std::mem::take(&mut store.revisions);
         let mut dirty = std::mem::take(&mut store.dirty);
         let mut entries = Vec::with_capacity(revisions.len());
@@ -68,6 +69,7 @@ impl Stores {
             if new.is_none() && old.is_none() && store.spec.kind != StoreKind::Buffer {
                 continue;
             }
+
             store.log(
                 key.clone(),
                 new.as_ref(),
@@ -75,6 +77,7 @@ impl Stores {
                 &mut self.log,
                 self.partition,
             );
+
             let Cause {
                 timestamp,
                 headers,
@@ -110,6 +113,7 @@ impl Stores {
             if new.is_none() && old.is_none() {
                 continue;
             }
+
             let key = store.spec.kind.windowed_key(&key, suffix);
             store.log(
                 key.clone(),
@@ -119,6 +123,7 @@ impl Stores {
                 self.partition,
             );
             store.flushed = store.flushed.max(suffix.time());
+
             let Cause {
                 timestamp,
                 headers,
@@ -174,6 +179,7 @@ impl Stores {
                         .map(|segment| store.backend_key(&place_in(segment, &[])));
                     batch.cleared.push((from, to));
                 }
+
                 let number = store.number;
                 let kind = store.spec.kind;
                 store.segment_keys.keep_from(first);
@@ -185,6 +191,7 @@ impl Stores {
                             .entries
                             .push((backend_entry(number, kind, segment, key, suffix), value));
                     });
+
                 if store.saved_observed.replace(store.observed) != Some(store.observed) {
                     let row = MetaRow::Observed {
                         name: &store.spec.name,
@@ -196,10 +203,12 @@ impl Stores {
                     ));
                 }
             }
+
             store.pending_bytes = 0;
             for (place, value) in std::mem::take(&mut store.writes) {
                 batch.entries.push((store.backend_key(&place), value));
             }
+
             if std::mem::take(&mut store.operator_state_changed) {
                 let row = MetaRow::OperatorState {
                     name: &store.spec.name,
@@ -213,6 +222,7 @@ impl Stores {
                 ));
             }
         }
+
         // Most often they are sorted, as only keys of different lengths can be in another order.
         sort_entries(&mut batch.entries);
         layout::add_rows(&mut batch, rows);

@@ -120,6 +120,7 @@ impl Cursor {
                 }
                 _ => (&store.writes, horizon(kind, store.operator_state)),
             };
+
             let entries = Entries {
                 state: &stores.state,
                 number: store.number,
@@ -156,6 +157,7 @@ impl State {
                 .map(|[observed, _]| observed),
             _ => None,
         };
+
         let number = self.number(&spec.name, partition, spec.kind)?;
         let entries = Entries {
             state: self,
@@ -198,6 +200,7 @@ impl Reader<'_> {
         if self.selection.times.is_empty() {
             return Ok(page);
         }
+
         if let (Some(key), 0, None) = (
             self.selection.keys.only_key(),
             self.section_length(),
@@ -218,11 +221,13 @@ impl Reader<'_> {
             );
             return Ok(page);
         }
+
         let mut left = self.places();
         if let Some(after) = after {
             left =
                 left.intersect(&beyond(&KeyRange::key(after), order).unwrap_or_else(KeyRange::all));
         }
+
         let mut bytes = 0;
         while let Some(section) = self.next_section(&left)? {
             let places = self.places_in(&section)?.intersect(&left);
@@ -309,6 +314,7 @@ impl Reader<'_> {
     fn places_in(&self, section: &Bytes) -> Result<KeyRange, Error> {
         let Selection { keys, times, .. } = self.selection;
         let place = |parts: [&[u8]; 2]| Bytes::from([&section[..], parts[0], parts[1]].concat());
+
         // One more than the largest time does not fit an `i64`.
         let after = |time: i64| u64::try_from(time).map_or(0, |time| time + 1).to_be_bytes();
         let number = section
@@ -380,10 +386,12 @@ impl Reader<'_> {
             start: None,
             end: None,
         };
+
         if self.kind.is_stamped() {
             let (timestamp, value) = layout::split_stamped(&entry.value).ok_or_else(damaged)?;
             (entry.timestamp, entry.value) = (Some(timestamp), value);
         }
+
         let is_selected = match self.kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => true,
             StoreKind::Window { .. } | StoreKind::Session { .. } => {
@@ -408,12 +416,14 @@ impl Reader<'_> {
                     .filter(|end| *end >= 4)
                     .ok_or_else(damaged)?;
                 entry.key = place.slice(4..end);
+
                 let Version {
                     timestamp, value, ..
                 } = Version::read((place.clone(), entry.value))?;
                 let Some(value) = value.filter(|_| timestamp <= *times.end()) else {
                     return Ok(None);
                 };
+
                 let later = KeyRange::new(Bound::Excluded(place.clone()), Bound::Unbounded);
                 let later = later.intersect(&KeyRange::prefix(place.slice(..end)));
                 let next = self.first_place(&later, Order::Ascending)?;

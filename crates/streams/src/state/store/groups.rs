@@ -328,6 +328,7 @@ impl Groups {
     ) {
         let revision = self.next_revision;
         self.next_revision += 1;
+
         // Unlike `group`, this does not copy a known key.
         let groups = self.segments.entry(segment).or_default();
         let group = match groups.get_mut(key) {
@@ -352,6 +353,7 @@ impl Groups {
             );
             at
         });
+
         let entry = &mut group.entries[at];
         let before = (entry.is_changed, entry.unsent.is_some());
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
@@ -364,6 +366,7 @@ impl Groups {
             ),
             (false, None) => (CHANGE_SIZE + key.len() + length(&value), 0),
         };
+
         let added = added + unsent.as_ref().map_or(0, |(_, cause)| cause.size());
         let freed = freed
             + entry
@@ -371,6 +374,7 @@ impl Groups {
                 .as_ref()
                 .map_or(0, |unsent| unsent.cause.size());
         let old = std::mem::replace(&mut entry.value, value);
+
         if let Some((_, cause)) = unsent {
             match &mut entry.unsent {
                 Some(unsent) => (unsent.revision, unsent.cause) = (revision, cause),
@@ -383,6 +387,7 @@ impl Groups {
                 }
             }
         }
+
         // Nobody has heard of an entry that comes and goes between two commits.
         let is_known = entry
             .unsent
@@ -393,10 +398,12 @@ impl Groups {
         if is_gone {
             entry.unsent = None;
         }
+
         let after = (entry.is_changed, entry.unsent.is_some());
         if is_gone && has_all {
             group.entries.remove(at);
         }
+
         self.changed_bytes = (self.changed_bytes + added).saturating_sub(freed);
         self.changed = self.changed + usize::from(after.0) - usize::from(before.0);
         self.unsent = self.unsent + usize::from(after.1) - usize::from(before.1);
@@ -437,10 +444,12 @@ impl Groups {
         if !self.room.take(GROUP_SIZE + key.len() + size) {
             return;
         }
+
         let group = self.group(segment, key);
         let first = group.entries.partition_point(|entry| entry.suffix.0 < from);
         let mut known = group.entries.split_off(first).into_iter().peekable();
         let mut below = below.iter().peekable();
+
         // Both are in order.
         loop {
             let next_below = below.peek().map(|(suffix, _)| *suffix);
@@ -464,6 +473,7 @@ impl Groups {
                 },
             }
         }
+
         group.complete_from = group.complete_from.min(from);
         group.read_from = group.read_from.min(from);
     }
@@ -486,6 +496,7 @@ impl Groups {
         else {
             return below;
         };
+
         let mut all: BTreeMap<Suffix, Option<Bytes>> = below
             .into_iter()
             .map(|(suffix, value)| (suffix, Some(value)))
@@ -506,6 +517,7 @@ impl Groups {
         if std::mem::take(&mut self.unsent) == 0 {
             return sending;
         }
+
         for (key, group) in self.segments.values_mut().flatten() {
             for entry in &mut group.entries {
                 if let Some(unsent) = entry.unsent.take() {
@@ -520,6 +532,7 @@ impl Groups {
                 }
             }
         }
+
         sending.sort_by_cached_key(|sending| sending.unsent.revision);
         sending
     }

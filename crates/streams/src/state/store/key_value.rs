@@ -67,6 +67,7 @@ impl Stores {
                 self.partition,
             );
         }
+
         self.stores[id.0].write(key, value);
         Ok(())
     }
@@ -86,6 +87,7 @@ impl Stores {
                 old
             }
         };
+
         let store = &mut self.stores[id.0];
         store.pending_bytes += cause.size();
         let revision = store.next_revision;
@@ -141,6 +143,7 @@ impl<'a> Entries<'a> {
             .scan(backend_key(self.number, from), end, order)
             .peekable();
         let end = to.cloned().map_or(Bound::Unbounded, Bound::Excluded);
+
         // `BTreeMap::range` panics if the end comes before the start.
         let writes = to
             .is_none_or(|to| from < to)
@@ -182,6 +185,7 @@ impl Iterator for Scan<'_> {
                 let entry = self.below.next()?;
                 return Some(entry.map(|(key, value)| (key.slice(4..), value)));
             };
+
             let ordering = below.as_ref().map(|below| match self.order {
                 Order::Ascending => (*above).cmp(below),
                 Order::Descending => below.cmp(above),
@@ -190,6 +194,7 @@ impl Iterator for Scan<'_> {
                 let entry = self.below.next()?;
                 return Some(entry.map(|(key, value)| (key.slice(4..), value)));
             }
+
             if ordering.is_some_and(std::cmp::Ordering::is_eq) {
                 self.below.next();
             }

@@ -75,6 +75,7 @@ impl Stores {
         let Some(size_of) = format.values.size_in_memory() else {
             return read(&format.key(key)?);
         };
+
         let key = {
             let mut lookups = lock(&cache.0);
             let Lookups {
@@ -89,6 +90,7 @@ impl Stores {
             }
             super::CompactKey::from(&*key)
         };
+
         let found = read(&key)?;
         if let Some(found) = &found {
             cache.insert(&key, Box::new(found.clone()), size_of(&found.value));

@@ -39,6 +39,7 @@ impl State {
                 number
             }
         };
+
         let backend = Prefixed {
             inner: Arc::clone(&self.backend),
             prefix: Prefix::new(number),
@@ -180,6 +181,7 @@ mod tests {
             };
             state.namespace(name).unwrap().write(batch).unwrap();
         }
+
         assert!(state.rename_namespace("ab", "old").unwrap());
         state.remove_namespace("old").unwrap();
         assert_eq!(state.namespaces().unwrap(), ["a", "b"]);

@@ -118,6 +118,7 @@ impl State {
                 .map_err(|_| Error::State("the table of stores is damaged".into()))?;
             return Ok(u32::from_be_bytes(number));
         }
+
         let next_row = MetaRow::NextStore.key();
         let number = number(self.get(&next_row)?).unwrap_or(layout::META + 1);
         self.write_rows(vec![

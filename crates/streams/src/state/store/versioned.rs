@@ -60,12 +60,14 @@ impl Stores {
         let StoreKind::Versioned { history } = self.kind(id) else {
             return Ok(None);
         };
+
         if let Some(at) = at.filter(|at| *at < observed - history) {
             // All that is known of that time is that the last version may have been there already.
             return Ok(self
                 .version(id, key, None)?
                 .filter(|version| version.timestamp <= at));
         }
+
         let from = version_key(key, 0);
         let to = version_key(key, at.map_or(i64::MAX, |at| at.saturating_add(1)));
         let newest = self.scan(id, &from, Some(&to), Order::Descending).next();
@@ -95,11 +97,13 @@ impl Stores {
                 headers: Headers::default(),
             });
         }
+
         let observed = self.latest_time(id);
         let watermark = self.stores[id.0].watermark;
         if timestamp < observed.min(watermark) - history {
             return Ok(Put::TooLate);
         }
+
         let horizon = observed.max(timestamp).min(watermark) - history;
         self.set_operator_state(id, observed.max(timestamp));
         let last = self.version(id, key, None)?;
@@ -116,18 +120,21 @@ impl Stores {
             }
             _ => true,
         };
+
         let replaces = last.is_some_and(|last| last.timestamp == timestamp && last.value.is_some());
         let bytes = match value {
             Some(value) => [&[VALUE][..], &value].concat().into(),
             None => Bytes::from_static(if replaces { &[FORGOTTEN] } else { &[DELETED] }),
         };
         self.stores[id.0].write(version_key(key, timestamp), Some(bytes));
+
         let from = version_key(key, 0);
         let to = version_key(key, horizon.max(0));
         let old: Result<Vec<_>, Error> = self
             .scan(id, &from, Some(&to), Order::Descending)
             .map(|entry| entry.map_err(Error::State))
             .collect();
+
         for (index, (place, value)) in old?.into_iter().enumerate() {
             // The newest of the old ones is still valid at the horizon, unless it says that there is nothing.
             if index > 0 || value.first() != Some(&VALUE) {

@@ -86,6 +86,7 @@ impl Store {
         if from > self.observed || !self.segment_keys.may_have(segment, key) {
             return Ok((below, true));
         }
+
         let [start, end] = [from, self.observed.saturating_add(1)]
             .map(|time| self.backend_entry(segment, key, Suffix(time.cast_unsigned(), 0)));
         for entry in state.backend.scan(start, end, Order::Ascending) {
@@ -201,6 +202,7 @@ impl Stores {
         if to < from {
             return Ok(found);
         }
+
         let times = from.cast_unsigned()..=to.cast_unsigned();
         let mut next = store.segment(from);
         let last = store.segment(to);
@@ -238,6 +240,7 @@ impl Stores {
         let time = suffix.time();
         let kind = store.spec.kind;
         store.observed = store.observed.max(time);
+
         let segment = store.segment(time);
         if !store.spec.cached {
             if store.changelog.is_some() {
@@ -248,11 +251,13 @@ impl Stores {
                 return Ok(());
             }
         }
+
         if store.segments.insert(segment) {
             store
                 .segment_keys
                 .begin(segment, self.state.room_for_hashes());
         }
+
         if let Some(index) = &mut store.by_time {
             let entry = (time, kind.windowed_key(key, suffix));
             if value.is_some() {
@@ -261,6 +266,7 @@ impl Stores {
                 index.remove(&entry);
             }
         }
+
         let unsent = if !store.spec.cached {
             None
         } else if store.groups.get(segment, key, suffix).is_some() {
@@ -350,6 +356,7 @@ pub(super) fn find_segments(state: &State, store: &mut Store, partition: i32) ->
         store.segments.insert(segment);
         from = store.backend_key(&place_in(segment + 1, &[]));
     }
+
     // This spares the scan when a standby becomes active.
     if let Some([observed, _]) = state
         .observed(&store.spec.name, partition)?
@@ -358,10 +365,12 @@ pub(super) fn find_segments(state: &State, store: &mut Store, partition: i32) ->
         (store.observed, store.saved_observed) = (observed, Some(observed));
         return Ok(());
     }
+
     // The newest entry tells how far time has come.
     let Some(last) = store.segments.last() else {
         return Ok(());
     };
+
     let from = store.backend_key(&place_in(*last, &[]));
     for entry in state
         .backend

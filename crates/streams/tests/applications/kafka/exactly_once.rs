@@ -13,6 +13,7 @@ async fn check(flow: &str) {
     for (name, partitions) in [("left", 4), ("right", 4), ("out", 1)] {
         place.create(&topic(name), partitions).await;
     }
+
     let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let start = |number: usize| {
         Instance::start(
@@ -22,6 +23,7 @@ async fn check(flow: &str) {
             folders[number % 2].path(),
         )
     };
+
     let mut instances = vec![start(0), start(1)];
     for round in 0..ROUNDS {
         let [left, right] = (flow.input)(round);
@@ -36,6 +38,7 @@ async fn check(flow: &str) {
         }
         place.send(&topic("left"), late.to_vec()).await;
     }
+
     flow.has_results(&place, &topic("out"), ROUNDS).await;
     for instance in instances {
         instance.stop();

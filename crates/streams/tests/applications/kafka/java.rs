@@ -25,6 +25,7 @@ fn counting(lines: &str, counts: &str) -> Topology {
             |_, word| word.clone(),
             Grouped::with(Str, Str).name("words"),
         );
+
     let to = |counted: KStream<String, i64>| {
         counted
             .map_values(|_, count| count.to_string())
@@ -94,6 +95,7 @@ async fn share(protocol: GroupProtocol, name: &str) {
                 expected.insert(format!("{kind} w{number}"), (rounds * 2).to_string());
             }
         }
+
         let expected = expected
             .iter()
             .map(|(word, count)| (word.as_str(), count.as_str()))

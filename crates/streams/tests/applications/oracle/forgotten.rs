@@ -23,10 +23,12 @@ impl Forgotten {
                 .iter()
                 .any(|windows| statement.contains(windows))
         };
+
         // `NAME = KIND PARENT SIZE [ADVANCE] GRACE`
         let words: Vec<&str> = statements.iter().find(fixed)?.split(' ').collect();
         let size = words[4].parse::<i64>().ok()?;
         let grace = words.last()?.parse::<i64>().ok()?;
+
         // A record can be in sliding windows that begin up to their size before and after it.
         let retention = if words[2] == "sliding" {
             2 * size + grace
@@ -57,6 +59,7 @@ impl Forgotten {
             self.waiting
                 .insert(window.to_owned(), (start, change[2].clone()));
         }
+
         for sent in expected["out"].as_array().into_iter().flatten() {
             self.waiting.remove(sent[0].as_str().unwrap_or_default());
         }
@@ -73,6 +76,7 @@ impl Forgotten {
                 .position(|sent| sent[0] == window.as_str() && sent[2] == time);
             out.remove(place.ok_or_else(|| format!("{window} is missing"))?);
         }
+
         if found["out"].as_array().is_some_and(Vec::is_empty) {
             found.as_object_mut().map(|topics| topics.remove("out"));
         }

@@ -38,6 +38,7 @@ impl Sessions {
             if change[1].is_null() {
                 continue;
             }
+
             let (key, start, end) = split(session);
             let is_inside = |other: &String| {
                 let other = split(other);

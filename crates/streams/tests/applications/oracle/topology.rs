@@ -182,6 +182,7 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
         }
         return;
     }
+
     // A last word with an at sign names the operator.
     let given = words.last().and_then(|word| word.strip_prefix('@'));
     let words = &words[..words.len() - usize::from(given.is_some())];
@@ -245,6 +246,7 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
                 let n: usize = condition.parse().expect("a number");
                 made.push((branch, branches.branch(move |_, value| keep(value, n))));
             }
+
             parts_by_name.extend(
                 made.into_iter()
                     .map(|(name, stream)| (name, Part::Stream(stream))),

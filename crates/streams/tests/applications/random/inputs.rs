@@ -59,6 +59,7 @@ impl Inputs {
                 };
                 (0..count).map(record).collect()
             };
+
         let mut lookups = records(random, &[DIMENSION, GLOBAL], 40, 10);
         let topics = [STREAMS, TABLES].concat();
         let round = |_| {

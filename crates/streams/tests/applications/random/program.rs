@@ -81,6 +81,7 @@ impl Program {
                 events: inputs.of(topic).map(event).collect(),
             }
         };
+
         let global = builder.global_table(
             inputs::GLOBAL,
             Consumed::with(Str, I64),
@@ -94,6 +95,7 @@ impl Program {
             text: Vec::new(),
             expected: BTreeMap::new(),
         };
+
         for index in 0..4 + random.below(6) {
             let name = format!("n{index}");
             let text = if random.chance(2) {
@@ -103,6 +105,7 @@ impl Program {
             };
             graph.text.push(format!("{name} = {text}"));
         }
+
         let Graph { text, expected, .. } = graph;
         let sources = inputs::TOPICS
             .into_iter()
@@ -141,12 +144,14 @@ impl Program {
                     )
                 }
             };
+
             let extra = difference(&found, &wanted);
             let missing = if matches!(expected, Expected::Subset(_)) {
                 Vec::new()
             } else {
                 difference(&wanted, &found)
             };
+
             if !extra.is_empty() || !missing.is_empty() {
                 return Err(format!(
                     "of the {} results of {name}, {missing:?} are missing, and {extra:?} are wrong",
@@ -298,6 +303,7 @@ impl Graph {
             dsl,
             events,
         });
+
         let other = if matches!(text, "merge" | "join_stream") {
             format!(", {}", b.name)
         } else {
@@ -315,6 +321,7 @@ impl Graph {
         let alone = format!("{name}-alone");
         sink(name, &dsl.filter(|_, value| *value >= 0));
         sink(&alone, &dsl.filter(|_, value| *value < 0));
+
         let unmatched = a
             .events
             .iter()
@@ -342,6 +349,7 @@ impl Graph {
             name,
             &grouped.aggregate(|| 0, |_, value, sum| sum + value, store(name)),
         );
+
         let windows = a.events.iter().flat_map(|it| {
             let start = it.time / advance * advance;
             [start, start - advance]
@@ -361,12 +369,14 @@ impl Graph {
                 .windowed_by(windows)
                 .count(store(name)),
         );
+
         let mut times: Vec<(&str, i64)> = a
             .events
             .iter()
             .map(|it| (it.key.as_str(), it.time))
             .collect();
         times.sort_unstable();
+
         let sessions = times
             .chunk_by(|a, b| a.0 == b.0 && b.1 - a.1 <= GAP_MS)
             .map(|session| {
@@ -487,6 +497,7 @@ impl Graph {
             dsl,
             rows,
         });
+
         let other = if text.contains("join") {
             format!(", {}", b.name)
         } else {

@@ -21,6 +21,7 @@ fn paid(place: &Place, repartitions: usize) -> Topology {
             .select_key(|_, order| format!("by {order}"))
             .repartition(Repartitioned::with(Str, Str).name(format!("hop{hop}")));
     }
+
     let windows = JoinWindows::of(MINUTE).grace(MINUTE);
     let joined = StreamJoined::with(Str, Str, Str).name("paid");
     orders
@@ -48,6 +49,7 @@ async fn send_history(place: &Place) {
         )
     });
     send_at(place, "payments", payments).await;
+
     let orders = (0..ORDERS).map(|order| {
         (
             Some(format!("c{}", order % 50)),
@@ -130,6 +132,7 @@ async fn a_join_waits_for_a_backlog_that_arises_later() {
     application.pause();
     becomes(&application, Health::Paused).await;
     send_history(&place).await;
+
     // Each partition has told that it is not idle.
     let lags = || {
         application
@@ -174,6 +177,7 @@ async fn a_join_does_not_run_ahead_of_its_own_repartition_topic() {
                 *RECENTLY + order * 500,
             )
         };
+
         let payment = |order| {
             (
                 Some(format!("o{order}")),
@@ -187,6 +191,7 @@ async fn a_join_does_not_run_ahead_of_its_own_repartition_topic() {
             (0..ORDERS).flat_map(|number| [order(number), payment(number)]),
         )
         .await;
+
         let builder = StreamsBuilder::new();
         let events = builder.stream("in", Consumed::with(Str, Str));
         let windows = JoinWindows::of(MINUTE).grace(MINUTE);
@@ -204,6 +209,7 @@ async fn a_join_does_not_run_ahead_of_its_own_repartition_topic() {
                 paid,
             )
             .to("out", Produced::with(Str, Str));
+
         let application = start(&builder.build().unwrap(), config(&place, threads), &[]).await;
         all_are_paid(&place).await;
         application.stop().await.unwrap();
@@ -222,6 +228,7 @@ async fn several_threads_make_no_record_late_and_share_the_tasks_afterwards() {
         )
     };
     send_at(&place, "in", (1..=6000).map(visit)).await;
+
     let builder = StreamsBuilder::new();
     builder
         .stream("in", Consumed::with(Str, Str))
@@ -231,6 +238,7 @@ async fn several_threads_make_no_record_late_and_share_the_tasks_afterwards() {
         .to_stream()
         .flat_map(|page, count| page.map(|page| (page.window.start.to_string(), count.to_string())))
         .to("out", Produced::with(Str, Str));
+
     let topology = builder.build().unwrap();
     let config = || Config {
         commit_interval: Some(Duration::from_millis(100)),

@@ -15,6 +15,7 @@ async fn run(place: &Place, topology: &Topology, records: &[(&str, &str, i64)]) 
         .iter()
         .map(|(key, value, time)| (Some((*key).into()), (*value).into(), *RECENTLY + time));
     send_at(place, "in", owned).await;
+
     let application = start(topology, place.config("app"), &[]).await;
     wait_for("the records", || {
         (metric(&application, "process_total") == records.len() as i64).then_some(())
@@ -38,6 +39,7 @@ async fn a_suppression_keeps_its_stream_time() {
         .suppress(Suppressed::until_time("calm", WAIT))
         .to_stream()
         .to("out", Produced::with(Str, Str));
+
     let topology = builder.build().unwrap();
     assert!(
         run(&place, &topology, &[("a", "waits", 1000)])
@@ -78,6 +80,7 @@ async fn a_grace_buffer_keeps_its_stream_time() {
             .await
             .is_empty()
     );
+
     let group = [OffsetsOf {
         group: "app".to_owned(),
         partitions: None,
@@ -127,6 +130,7 @@ async fn a_restored_join_of_streams_keeps_records_with_the_same_key_and_time() {
             left.clone()
         });
     pairs.to("out", Produced::with(Str, Str));
+
     let topology = builder.build().unwrap();
     run(&place, &topology, &[("a", "first", 0)]).await;
     assert_eq!(

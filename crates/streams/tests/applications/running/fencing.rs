@@ -109,6 +109,7 @@ async fn a_producer_holds_records_back_without_a_session() {
         },
     );
     producer.send_only_during(member.session());
+
     let held = producer
         .send(Record {
             topic: "out",
@@ -121,6 +122,7 @@ async fn a_producer_holds_records_back_without_a_session() {
         .send("out", [("free".to_owned(), String::new())])
         .await;
     assert!(matches!(member.next().await, Event::Joined { .. }));
+
     let delivered = tokio::time::timeout(LIMIT, held.wait())
         .await
         .unwrap()

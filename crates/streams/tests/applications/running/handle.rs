@@ -33,6 +33,7 @@ async fn a_handle_pauses_resumes_and_stops_an_instance() {
         (0, 30)
     );
     handle.resume();
+
     let counts = handle.store("counts", Str, I64).unwrap();
     wait_for("a count", || counts.get(&"k29".to_owned()).ok().flatten()).await;
     wait_for("no lag", || {
@@ -100,6 +101,7 @@ async fn dropped_records_are_counted_by_reason_while_the_task_runs() {
         ]
         .map(|text| metric(&application, text))
     };
+
     // The counters do not change at once.
     wait_for("all drops", || {
         (drops().iter().sum::<i64>() >= 2 * 51).then_some(())

@@ -45,8 +45,10 @@ async fn closed_windows_stay_closed_after_a_restart() {
             .windowed_by(SessionWindows::of(second))
             .count(Materialized::named("session")),
     );
+
     let topology = builder.build().unwrap();
     let kinds = ["session", "sliding", "tumbling"];
+
     // The filter keeps the latest record from the windows, so that `c` is in time.
     let before = [
         ("a", "count", HOUR),
@@ -55,6 +57,7 @@ async fn closed_windows_stay_closed_after_a_restart() {
         ("x", "skip", 9 * HOUR),
     ];
     let after = [("a", "count", HOUR), ("c", "count", 2 * HOUR)];
+
     for (records, awaited) in [(&before[..], "b"), (&after[..], "c")] {
         let records = records
             .iter()
@@ -69,6 +72,7 @@ async fn closed_windows_stay_closed_after_a_restart() {
         place.read_until("out", has_all).await;
         application.stop().await.unwrap();
     }
+
     let out = place.read("out").await;
     let counts: Vec<_> = table(&out).into_values().collect();
     assert_eq!(counts, ["2", "1", "1"].repeat(kinds.len()), "{out:?}");
@@ -85,12 +89,14 @@ fn a_closed_session_is_deleted_when_it_is_merged_into_an_open_one() {
     counts
         .map_values(|_, count| count.to_string())
         .to("out", Produced::with(SessionWindowed::new(Str), Str));
+
     let mut rig = Rig::new(&builder.build().unwrap());
     for (key, time) in [("a", 100), ("b", 115), ("a", 108)] {
         rig.offer("in", key, Some("x"), time);
         rig.run().unwrap();
         rig.commit();
     }
+
     assert_eq!(rig.values("out"), ["1", "1", "-", "2"]);
     assert_eq!(rig.table("app-sessions-changelog").len(), 2);
 }
@@ -111,6 +117,7 @@ fn sessions_that_never_reopen_do_not_depend_on_the_cache() {
     counts
         .map_values(|_, count| count.to_string())
         .to("out", Produced::with(SessionWindowed::new(Str), Str));
+
     let topology = builder.build().unwrap();
     for caches in [false, true] {
         for (other, expected) in [(40, &["3", "1"][..]), (41, &["1", "2", "1"])] {
@@ -139,6 +146,7 @@ fn an_outer_join_waits_for_a_partner_during_the_grace_period() {
             format!("{order} {}", payment.is_some())
         })
         .to("out", Produced::with(Str, Str));
+
     let mut rig = Rig::new(&builder.build().unwrap());
     for (topic, key, time) in [
         ("orders", "x", 5),
@@ -162,6 +170,7 @@ fn the_policy_decides_once_about_a_late_record() {
     groups
         .windowed_by(Hopping::of(Duration::from_secs(3), Duration::from_secs(1)))
         .count(Materialized::named("n"));
+
     let topology = builder.build().unwrap();
     let run = |decision: Decision| {
         let mut rig = Rig::with(

@@ -33,6 +33,7 @@ pub(crate) async fn refused_records_go_to_the_policy(place: &Place, guarantee: G
     set(place, "out", "cleanup.policy", "compact").await;
     set(place, "out", "max.message.bytes", "2000").await;
     set(place, "out", "message.timestamp.before.max.ms", "3600000").await;
+
     let now = testkit::now_ms();
     let record = |key: &str, value: &str, time| {
         (
@@ -41,6 +42,7 @@ pub(crate) async fn refused_records_go_to_the_policy(place: &Place, guarantee: G
             time,
         )
     };
+
     let bad = [
         record("", "no key", now),
         record("large", &"x".repeat(3000), now),
@@ -54,10 +56,12 @@ pub(crate) async fn refused_records_go_to_the_policy(place: &Place, guarantee: G
             .flat_map(|(bad, key)| [bad, record(key, "good", now)]),
     )
     .await;
+
     let builder = StreamsBuilder::new();
     builder
         .stream(&place.name("in"), Consumed::with(Str, Str))
         .to(&place.name("out"), Produced::with(Str, Str));
+
     let config = Config {
         guarantee,
         ..deciding(place, Decision::DeadLetter(place.name("dead").into()))
@@ -70,6 +74,7 @@ pub(crate) async fn refused_records_go_to_the_policy(place: &Place, guarantee: G
         table(&good),
         [("a", "good"), ("b", "good"), ("c", "good")].into()
     );
+
     let dead = place
         .read_until("dead", |records| table(records).len() == 3)
         .await;
@@ -97,6 +102,7 @@ async fn a_refusal_that_was_not_foreseen_goes_to_the_policy() {
     place.send("in", keys(1)).await;
     place.read_until("out", |records| !records.is_empty()).await;
     set(&place, "out", "cleanup.policy", "compact").await;
+
     let record = |number: i64| {
         (
             (number != 5).then(|| format!("n{number}")),
@@ -145,6 +151,7 @@ async fn a_changelog_record_is_never_skipped() {
             move |_, item, _| item.repeat(size),
             Materialized::named("baskets").values(Str),
         );
+
         let application = start(
             &builder.build().unwrap(),
             deciding(&place, Decision::Skip),

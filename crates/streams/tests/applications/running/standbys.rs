@@ -125,6 +125,7 @@ async fn task_moves_after_its_warm_up(protocol: GroupProtocol) {
         ),
         ("max.warmup.replicas", "streams.num.warmup.replicas", "1"),
     ];
+
     let pairs = Group::of(&place, protocol).configure(&settings).await;
     let old = start(
         &count(),
@@ -136,11 +137,13 @@ async fn task_moves_after_its_warm_up(protocol: GroupProtocol) {
     )
     .await;
     count_all(&place).await;
+
     let counts = old.store("counts", Str, I64).unwrap();
     wait_for("the commit", || {
         (counts.entries().unwrap().len() == KEYS).then_some(())
     })
     .await;
+
     let (new, restored) = start_counting(&place, protocol, &pairs).await;
     has(&new, 2, 0).await;
     has(&old, 2, 0).await;
@@ -187,11 +190,13 @@ async fn a_static_member_gets_its_tasks_back_without_a_rebalance() {
         )
         .await
     };
+
     let stays = start("stays").await;
     stays.running().await;
     let returns = start("returns").await;
     has(&returns, 2, 0).await;
     has(&stays, 2, 0).await;
+
     let tasks = returns.active_tasks();
     let begun = metric(&stays, "task_created_total");
     returns.stop().await.unwrap();

@@ -34,12 +34,14 @@ async fn a_slow_function_holds_back_neither_results_nor_the_stop() {
         .stream("in", Consumed::with(Str, Str))
         .map_values(slow)
         .to("out", Produced::with(Str, Str));
+
     let application = start(&builder.build().unwrap(), place.config("app"), &[]).await;
     place.read_until("out", |records| !records.is_empty()).await;
     let handle = application.handle();
     let (stopped, before) =
         tokio::join!(biased; application.stop(), async { calls.load(Ordering::Relaxed) });
     stopped.unwrap();
+
     let after = calls.load(Ordering::Relaxed);
     assert!(
         before < 1000 && after <= before + 1,
@@ -63,6 +65,7 @@ async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
         )
     });
     send_at(&place, "in", records).await;
+
     let results = Arc::new(AtomicUsize::new(0));
     let builder = StreamsBuilder::new();
     let counted = Arc::clone(&results);
@@ -79,6 +82,7 @@ async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
         })
         .group_by(|_, _| "all".to_owned(), Grouped::with(Str, Str))
         .count(Materialized::named("counts"));
+
     let config = Config {
         commit_interval: NEVER,
         ..place.config("app")
@@ -90,6 +94,7 @@ async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
     })
     .await;
     application.stop().await.unwrap();
+
     let sent = place.read(&topic).await;
     assert!(!sent.is_empty() && sent.is_sorted(), "{sent:?}");
 }
@@ -129,6 +134,7 @@ async fn changes_are_committed_when_they_fill_their_share_of_the_memory() {
         .to_stream()
         .map_values(|_, profile| profile.len().to_string())
         .to("out", Produced::with(Str, Str));
+
     let folder = tempfile::tempdir().unwrap();
     let state = State::on_disk(folder.path(), 8 << 20).unwrap();
     let application = start(

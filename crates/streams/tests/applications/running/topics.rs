@@ -20,6 +20,7 @@ async fn grow(place: &Place, total: i32) {
         .await
         .only()
         .unwrap();
+
     while place
         .cluster
         .fresh_topic("in", OnUnknownTopic::Fail)
@@ -53,6 +54,7 @@ async fn new_partitions_are_read_from_their_first_record() {
     .await;
     application.running().await;
     grow(&place, 4).await;
+
     for (partition, key) in [(2, b"a"), (3, b"b")] {
         let record = Record {
             topic: "in",
@@ -63,6 +65,7 @@ async fn new_partitions_are_read_from_their_first_record() {
         };
         place.producer.send(record).await.unwrap();
     }
+
     place
         .read_until("out", |records| table(records).len() == 2)
         .await;
@@ -108,6 +111,7 @@ async fn a_pattern_follows_topics_that_come_and_go() {
     builder
         .stream_matching("shop-.*", Consumed::with(Str, Str))
         .to("out", Produced::with(Str, Str));
+
     let application = start(&builder.build().unwrap(), place.config("app"), &[WATCHFUL]).await;
     application.running().await;
     let send = async |topic: &str, key: &str| {
@@ -120,6 +124,7 @@ async fn a_pattern_follows_topics_that_come_and_go() {
         place.create(topic, partitions).await;
         send(topic, topic).await;
     }
+
     delete(&place, "shop-b").await;
     let has_followed =
         || application.active_tasks().len() == 1 || application.health() == Health::Failed;
@@ -182,12 +187,14 @@ async fn an_instance_with_another_topology_says_so() {
     place.create("first", 2).await;
     let old = start(&copy(), place.config("app"), &[]).await;
     old.running().await;
+
     let builder = StreamsBuilder::new();
     for topic in ["first", "in"] {
         builder
             .stream(topic, Consumed::with(Str, Str))
             .to("out", Produced::with(Str, Str));
     }
+
     let new = start(&builder.build().unwrap(), place.config("app"), &[]).await;
     let error = failure(&new).await;
     assert!(

@@ -25,6 +25,7 @@ fn counting(place: &Place) -> Topology {
     let closed = minutes()
         .emit_on_close()
         .count(Materialized::named("closed"));
+
     for counts in [
         closed,
         minutes()
@@ -116,11 +117,13 @@ pub(crate) async fn windows_wait_for_a_writer(place: &Place, guarantee: Guarante
     })
     .await;
     reader.stop().await.unwrap();
+
     // The next one restores windows that are far older than their retention, and the third finds them in its state.
     let kept = config("app");
     let reader = start_behind(place, &writers, kept.clone(), "300000").await;
     reader.running().await;
     reader.stop().await.unwrap();
+
     let reader = start_behind(place, &writers, kept, "300000").await;
     let _slow = start(&topologies[1], config("slow"), &[]).await;
     expect_counts(place, 60, "2").await;
@@ -158,6 +161,7 @@ async fn late_and_future_records_of_a_history_go_to_dead_letter_queues() {
         [0, 1, (now - *RECENTLY) / MINUTE + 50, 2, 0, 3],
     )
     .await;
+
     let errors = ErrorPolicy::always(Decision::DeadLetter("future".into()))
         .on_late(|_| Decision::DeadLetter("late".into()));
     let limits = [
@@ -174,6 +178,7 @@ async fn late_and_future_records_of_a_history_go_to_dead_letter_queues() {
     )
     .await;
     expect_counts(&place, 3, "1").await;
+
     // Each of the two aggregates has refused it.
     assert_eq!(
         place.read_until("late", |late| late.len() >= 2).await.len(),

@@ -18,6 +18,7 @@ pub(super) fn resolve(config: &Config, variable: Environment<'_>) -> Result<Opti
         .split(|provider| *provider == Provider::Anonymous)
         .next()
         .unwrap_or_default();
+
     match (Chain { config, variable }.first(signing)?, &config.role) {
         (Some(source), Some(role)) => Ok(Some(Source::AssumedRole(Box::new(source), role.clone()))),
         (Some(source), None) => Ok(Some(source)),
@@ -144,6 +145,7 @@ impl Chain<'_> {
                 "is neither in ~/.aws/credentials nor in ~/.aws/config",
             ));
         }
+
         if let Some(keys) = keys(
             [
                 "aws_access_key_id",
@@ -160,6 +162,7 @@ impl Chain<'_> {
                 None => keys,
             }));
         }
+
         if let Some(key) = [
             "credential_process",
             "sso_session",
@@ -173,12 +176,14 @@ impl Chain<'_> {
                 "has `{key}`, which is not supported; give keys or a role"
             )));
         }
+
         let Some(role) = role(&get) else {
             return Ok(None);
         };
         if let Some(token_file) = get("web_identity_token_file") {
             return Ok(Some(Source::WebIdentity { token_file, role }));
         }
+
         let source = match (get("source_profile"), get("credential_source").as_deref()) {
             (Some(source), _) if depth < MAX_PROFILES => {
                 self.profile(profiles, &source, depth + 1)?
@@ -188,6 +193,7 @@ impl Chain<'_> {
             (_, Some("Ec2InstanceMetadata")) => self.instance(),
             _ => None,
         };
+
         let source = source.ok_or_else(|| {
             refused("has a role, but no `source_profile` or `credential_source` with credentials")
         })?;
@@ -256,6 +262,7 @@ mod tests {
             ("AWS_ACCESS_KEY_ID", "c"),
             ("AWS_SECRET_ACCESS_KEY", "d"),
         ];
+
         for (count, expected) in [
             (2, "machine"),
             (3, "container"),
@@ -268,6 +275,7 @@ mod tests {
                 expected
             );
         }
+
         let given = Config {
             keys: [Some("a".to_owned()), Some("b".to_owned()), None],
             ..Config::default()

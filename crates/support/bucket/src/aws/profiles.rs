@@ -22,6 +22,7 @@ impl Profiles {
                 .and_then(|path| read_file(&path).ok())
                 .unwrap_or_default();
             let mut profile = "";
+
             for line in text.lines().map(without_comment) {
                 if let Some((heading, _)) =
                     line.strip_prefix('[').and_then(|rest| rest.split_once(']'))

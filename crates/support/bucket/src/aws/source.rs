@@ -63,6 +63,7 @@ impl Login {
             .or_else(|| variable("AWS_ENDPOINT_URL_STS"))
             .or_else(|| variable("AWS_ENDPOINT_URL"));
         let sts_url = named.unwrap_or_else(regional);
+
         // The signature names the region of the service, which need not be that of the bucket.
         let sts_region = match sts_url.split_once(".amazonaws.com") {
             Some((host, _)) => host
@@ -143,6 +144,7 @@ impl Login {
             ("RoleArn", &role.arn),
             ("RoleSessionName", session),
         ]);
+
         let mut request = request(&self.client, Method::POST, &self.sts_url)?.form(&fields);
         if let Some(caller) = caller {
             let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
@@ -155,6 +157,7 @@ impl Login {
                 request = request.header(&name, &value);
             }
         }
+
         let read = |xml: String| {
             let parts =
                 ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| element(&xml, name));
@@ -212,6 +215,7 @@ async fn instance(url: &str) -> Result<Credentials> {
             request.header("X-aws-ec2-metadata-token", token.trim())
         }))
     };
+
     let roles = send(get("")?).await?;
     from_json(&send(get(roles.lines().next().unwrap_or_default())?).await?)
 }

@@ -56,6 +56,7 @@ impl Source {
             };
             file[name].as_str().map(str::to_owned).ok_or_else(missing)
         };
+
         let source = match file["type"].as_str().unwrap_or("service_account") {
             "service_account" => Self::ServiceAccount {
                 key: Box::new(SigningKey::parse(&field("private_key")?, None).map_err(bad_key)?),
@@ -263,6 +264,7 @@ async fn subject_token(subject: &Value) -> Result<String> {
         }
         send(request).await?
     };
+
     match subject["format"]["subject_token_field_name"].as_str() {
         Some(name) if subject["format"]["type"] == "json" => {
             header_text(name, json(&text)[name].as_str())

@@ -46,6 +46,7 @@ impl ServerConfig {
         {
             return None;
         }
+
         let other = servers
             .iter()
             .find(|server| !self.is_own_controller(server, &is_here))?;

@@ -92,6 +92,7 @@ impl ServerConfig {
             SslConfig::settings(),
             SslConfig::apply_unchecked,
         );
+
         // KIP-684: before it, the general setting had no effect with SASL.
         let own = format!(
             "listener.name.{}.ssl.client.auth",
@@ -177,6 +178,7 @@ impl ServerConfig {
                 "set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer, and create ACLs",
             );
         }
+
         let mut is_secure = authorizer.is_enabled();
         for listener in self.listeners_in_use() {
             let protocol = self
@@ -194,6 +196,7 @@ impl ServerConfig {
                 );
             }
         }
+
         let (key, value) = self
             .properties
             .iter()

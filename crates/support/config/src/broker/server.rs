@@ -68,12 +68,14 @@ impl ServerConfig {
             .into_iter()
             .map(|(key, value)| (key.into(), value.into()))
             .collect();
+
         // Two names for one number. Like Kafka, show both if one is set.
         for (given, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
             if let Some(id) = config.properties.get(given).cloned() {
                 config.properties.entry(other.to_owned()).or_insert(id);
             }
         }
+
         for (key, value) in config.properties.clone() {
             if let Err(error) = config.apply(&key, &value) {
                 match error {
@@ -83,6 +85,7 @@ impl ServerConfig {
                 }
             }
         }
+
         config.resolve()?;
         Ok(config)
     }
@@ -207,10 +210,12 @@ impl ServerConfig {
     fn apply(&mut self, key: &str, value: &str) -> Result<(), Error> {
         let setting = lookup(Scope::Broker, key)?;
         setting.check(value)?;
+
         // A value for one listener only is checked here. The listener reads it from `properties`.
         if setting.key != key {
             return Ok(());
         }
+
         match key {
             key if NodeConfig::has(key) => self.node.apply(key, value),
             key if NetworkConfig::has(key) => self.network.apply(key, value),
@@ -247,6 +252,7 @@ impl ServerConfig {
                 .cloned()
                 .collect(),
         };
+
         if let Some(listener) = advertised.iter().find(|listener| listener.is_unspecified()) {
             let mut expected = "an address that clients can connect to".to_owned();
             if self.network.advertised_listeners.is_none() {
@@ -259,6 +265,7 @@ impl ServerConfig {
                 &expected,
             ));
         }
+
         let known = |name: &str| self.listeners.iter().any(|listener| listener.name == name);
         if let Some(listener) = advertised
             .iter()
@@ -271,6 +278,7 @@ impl ServerConfig {
                 &reason,
             ));
         }
+
         if self.node.process_roles.broker {
             self.inter_broker_listener = self.inter_broker_name(&map)?;
             if !advertised
@@ -285,6 +293,7 @@ impl ServerConfig {
                 ));
             }
         }
+
         self.advertised_listeners = advertised;
         Ok(())
     }
@@ -305,6 +314,7 @@ impl ServerConfig {
             .iter()
             .filter_map(|text| text.split("://").next());
         let controllers = &self.network.controller_listener_names;
+
         if !self
             .properties
             .contains_key("listener.security.protocol.map")
@@ -326,6 +336,7 @@ impl ServerConfig {
                 .name()
                 .to_owned());
         };
+
         if self
             .properties
             .contains_key("security.inter.broker.protocol")
@@ -337,6 +348,7 @@ impl ServerConfig {
                 reason,
             ));
         }
+
         let name = name.to_ascii_uppercase();
         if map.get(&name).is_none() || self.is_controller_listener(&name) {
             let expected =
@@ -358,6 +370,7 @@ impl ServerConfig {
                 reason,
             })
         };
+
         let node = &self.node;
         let voters = &self.quorum.controller_quorum_voters;
         if let Some(broker_id) = self
@@ -372,12 +385,14 @@ impl ServerConfig {
                 format!("{} is not {broker_id}", node.node_id.0),
             );
         }
+
         let alone =
             voters.0.len() <= 1 && self.quorum.controller_quorum_bootstrap_servers.is_empty();
         let has_controller_listener = self
             .listeners
             .iter()
             .any(|listener| self.is_controller_listener(&listener.name));
+
         if node.process_roles.controller {
             if !voters.0.is_empty() && !voters.contains(node.node_id) {
                 return conflict(
@@ -389,6 +404,7 @@ impl ServerConfig {
                     ),
                 );
             }
+
             if !alone && !has_controller_listener {
                 return conflict(
                     "controller.listener.names",
@@ -398,6 +414,7 @@ impl ServerConfig {
             }
             return Ok(());
         }
+
         if voters.contains(node.node_id) {
             return conflict(
                 "node.id",
@@ -408,6 +425,7 @@ impl ServerConfig {
                 ),
             );
         }
+
         if has_controller_listener {
             return conflict(
                 "controller.listener.names",
@@ -416,11 +434,13 @@ impl ServerConfig {
                     .to_owned(),
             );
         }
+
         if voters.0.is_empty() && self.quorum.controller_quorum_bootstrap_servers.is_empty() {
             return Err(Error::Missing {
                 key: "controller.quorum.bootstrap.servers".to_owned(),
             });
         }
+
         let is_address = |server: &&String| {
             split_address(server).is_some_and(|(host, port)| !host.is_empty() && port > 0)
         };
@@ -453,6 +473,7 @@ impl ServerConfig {
                 "the first cannot be less than the second, or the largest request would not fit",
             );
         }
+
         if network.max_connections_per_ip == 0
             && network.max_connections_per_ip_overrides.0.is_empty()
         {
@@ -479,6 +500,7 @@ impl ServerConfig {
                 "log.cleaner.max.compaction.lag.ms",
             ),
         ];
+
         for (low, high) in ORDERED {
             if self.number(low)? > self.number(high)? {
                 let reason = "the first cannot be larger than the second";

@@ -111,11 +111,13 @@ impl ServerConfig {
                 expected,
             })
         };
+
         for Bounds { key, min, max } in all_bounds() {
             let Some(text) = changed(&key) else { continue };
             let Some(value) = i64::parse(text) else {
                 continue;
             };
+
             if let Some(min) = min
                 && value < self.number(&min)?
             {
@@ -125,6 +127,7 @@ impl ServerConfig {
                     format!("at least {}, the broker's `{min}`", self.number(&min)?),
                 );
             }
+
             if let Some(max) = max
                 && value > self.number(&max)?
             {
@@ -135,6 +138,7 @@ impl ServerConfig {
                 );
             }
         }
+
         for kind in KINDS {
             let keys = [
                 format!("{kind}.heartbeat.interval.ms"),
@@ -151,10 +155,12 @@ impl ServerConfig {
                 return Err(heartbeat_too_slow(keys));
             }
         }
+
         let key = "errors.deadletterqueue.topic.name";
         if let Some(name) = changed(key).filter(|name| name.trim().starts_with("__")) {
             return bad_value(key, name, "a name that does not begin with `__`".to_owned());
         }
+
         let key = "streams.assignor.name";
         if let Some(name) = changed(key).filter(|name| !STREAMS_ASSIGNORS.contains(&name.trim())) {
             return bad_value(
@@ -163,6 +169,7 @@ impl ServerConfig {
                 format!("one of {}", STREAMS_ASSIGNORS.join(", ")),
             );
         }
+
         let key = "streams.rack.aware.assignment.tags";
         changed(key).map_or(Ok(()), |tags| check_tags(key, tags))
     }
@@ -186,6 +193,7 @@ impl ServerConfig {
                 }
             }
         }
+
         for kind in KINDS {
             let keys = ["heartbeat.interval.ms", "session.timeout.ms"]
                 .map(|name| format!("group.{kind}.{name}"));
@@ -193,6 +201,7 @@ impl ServerConfig {
                 return Err(heartbeat_too_slow(keys));
             }
         }
+
         let key = "group.streams.rack.aware.assignment.tags";
         self.properties
             .get(key)

@@ -80,6 +80,7 @@ fn an_unknown_setting_is_named_unless_it_protects_data() {
         "PLAINTEXT",
         "`x.security.protocol` has no effect: unknown setting",
     );
+
     for key in [
         "requireSSL",
         "field_denylist",
@@ -91,6 +92,7 @@ fn an_unknown_setting_is_named_unless_it_protects_data() {
             "{key}"
         );
     }
+
     assert!(matches!(
         policy().strict().judge("author", "x"),
         Verdict::Refused(_)

@@ -83,6 +83,7 @@ fn a_whole_set_is_checked_at_once() {
         .is_err()
     );
     assert!(check_all(Target::Group, &properties(&[("retention.ms", "5")])).is_err());
+
     let stored = properties(&[
         ("segment.bytes", "16384"),
         ("message.format.version", "2.8"),

@@ -65,6 +65,7 @@ fn what_stands_in_for_a_setting_exists_and_has_its_default_and_type() {
             let broker = find(settings(Scope::Broker), name)
                 .expect("stands in for a topic's or group's setting");
             let same_unit = !name.ends_with(".hours") && !name.ends_with(".minutes");
+
             // The assignor of a streams group is the first of a list.
             if same_unit && setting.key != "streams.assignor.name" {
                 assert_eq!(broker.kind, setting.kind, "{name}");
@@ -72,6 +73,7 @@ fn what_stands_in_for_a_setting_exists_and_has_its_default_and_type() {
             if setting.falls_back_to.len() == 1 && same_unit {
                 assert_eq!(broker.default, setting.default, "{name}");
             }
+
             assert_eq!(broker.effect, setting.effect, "{name}");
             // One name stands in for one setting, so that its synonyms are one list.
             let owners = all()
@@ -92,6 +94,7 @@ fn a_field_is_called_like_its_key_and_reads_its_own_default() {
             "{field}"
         );
     }
+
     let mut config = TopicConfig::default();
     for setting in TopicConfig::settings() {
         if let Some(default) = &setting.default {
@@ -100,6 +103,7 @@ fn a_field_is_called_like_its_key_and_reads_its_own_default() {
                 .expect("a default can be applied");
         }
     }
+
     assert_eq!(config, TopicConfig::default());
     let texts: Vec<_> = TopicConfig::settings()
         .iter()
@@ -123,11 +127,13 @@ fn the_reference_page_is_fresh() {
             .expect("the folder can be made");
         std::fs::write(&path, &page).expect("the page can be written");
     }
+
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == page,
         "docs/reference/configuration.md is stale: run `cargo xtask docs`"
     );
+
     let named: BTreeSet<&str> = all().map(|setting| setting.key).collect();
     assert!(
         named

@@ -44,11 +44,13 @@ fn code_of_other_crates(only: &str) -> String {
         .expect("the folder of all crates");
     let mut code = String::new();
     let mut folders = vec![crates.join(only)];
+
     while let Some(path) = folders.pop() {
         if path.file_stem().is_some_and(|name| name == "tests") || path.ends_with("support/config")
         {
             continue;
         }
+
         if path.is_dir() {
             folders.extend(
                 std::fs::read_dir(path)
@@ -133,6 +135,7 @@ fn marks_agree_with_the_code() {
             .unwrap(),
     ]
     .concat();
+
     let read = [&*others, &own].concat();
     let named = [
         code_of_other_crates("server/broker"),
@@ -141,6 +144,7 @@ fn marks_agree_with_the_code() {
         own,
     ]
     .concat();
+
     let fields = typed_keys();
     let mut wrong = Vec::new();
     for setting in all().filter(|setting| !IN_PART.contains(&setting.key)) {
@@ -152,6 +156,7 @@ fn marks_agree_with_the_code() {
             wrong.push((setting.key, setting.effect));
         }
     }
+
     assert!(
         wrong.is_empty(),
         "change the mark where they are declared, or what the code does: {wrong:#?}"
@@ -176,11 +181,13 @@ fn a_setting_that_can_change_at_run_time_is_read_again() {
         "context/limits/connections.rs",
         "partitions/replicas/fetchers.rs",
     ];
+
     let read = |path| {
         std::fs::read_to_string(folder.join("server/broker/src").join(path)).expect("source code")
     };
     let code: String = readers.into_iter().map(read).collect();
     let words = words(&code);
+
     // The others have no field that could keep an old value. They are looked up by key.
     let fields = typed_keys();
     for setting in settings(Scope::Broker)

@@ -41,6 +41,7 @@ fn check_topic(
         (entry.value.as_deref(), entry.source),
         (Some(expected.0), expected.1)
     );
+
     let text = |synonym: &Synonym| {
         format!(
             "{}={}@{}",
@@ -182,6 +183,7 @@ fn a_stored_value_counts_or_is_told() {
             compact: false,
         },
     );
+
     for (value, policy, errors) in [
         ("compact,compact", compact, 0),
         (" compact ", compact, 0),
@@ -191,15 +193,18 @@ fn a_stored_value_counts_or_is_told() {
         let (config, told) = read("cleanup.policy", value);
         assert_eq!((config.cleanup_policy, told), (policy, errors), "{value}");
     }
+
     // Kafka 3 allowed smaller segments.
     let (config, told) = read("segment.bytes", "16384");
     assert_eq!((config.segment_bytes.0, told), (16384, 0));
     let (config, told) = read("retention.ms", "a week");
     assert_eq!((config.retention_ms, told), (None, 1));
+
     let (config, told) = read("retention.bytes", "much");
     assert_eq!((config.retention_bytes, told), (None, 1));
     let (config, told) = read("min.compaction.lag.ms", "a month");
     assert!(config.min_compaction_lag_ms.as_secs() > 1 << 50 && told == 1);
+
     let (config, told) = read("delete.retention.ms", "a month");
     assert!(config.delete_retention_ms.as_secs() > 1 << 50 && told == 1);
     let (config, told) = read("segment.ms", "a day");
@@ -226,6 +231,7 @@ fn a_broker_describes_all_it_knows_and_all_it_was_told() {
         .filter(|setting| setting.internal)
         .count();
     assert_eq!(entries.len(), settings(Scope::Broker).len() - internal + 2);
+
     let get = |name: &str| {
         entries
             .iter()
@@ -250,11 +256,13 @@ fn a_broker_describes_all_it_knows_and_all_it_was_told() {
     );
     assert_eq!(brief(get("log.dirs")), (None, Source::Default, true, 7));
     assert_eq!(brief(get("strange")), (None, Source::StaticBroker, true, 0));
+
     let own = get("listener.name.a.max.connections");
     assert_eq!(
         brief(own),
         (Some("5".into()), Source::StaticBroker, true, 3)
     );
+
     // What comes before the listener's own is dropped.
     assert_eq!(own.synonyms.len(), 2);
     let described: Vec<String> = layers
@@ -311,6 +319,7 @@ fn groups_and_subscriptions_are_described() {
         Some((Some("latest"), Source::Default))
     );
     assert_eq!(get("streams.task.offset.interval.ms"), None);
+
     let metrics = describe_client_metrics(&properties(&[("interval.ms", "1000")]));
     let brief: Vec<_> = metrics
         .iter()

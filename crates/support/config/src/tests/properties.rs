@@ -33,6 +33,7 @@ fn java_properties_are_read() {
         ("a=x\\\n\nb=1", &[("a", "x"), ("b", "1")]),
         ("a=x\\\n#y\nb=1", &[("a", "x#y"), ("b", "1")]),
     ];
+
     for (text, expected) in cases {
         assert_eq!(parse_properties(text), Ok(properties(expected)), "{text:?}");
     }
@@ -60,6 +61,7 @@ fn a_file_is_read_however_it_was_saved() {
         (b"a=\\u00e9\r", "\u{e9}"),
         (b"a", ""),
     ];
+
     for (bytes, value) in cases {
         assert_eq!(
             read_properties(bytes),
@@ -67,12 +69,14 @@ fn a_file_is_read_however_it_was_saved() {
             "{bytes:?}"
         );
     }
+
     let utf_16 = |mark: Option<u16>, to_bytes: fn(u16) -> [u8; 2]| {
         mark.into_iter()
             .chain("a=1".encode_utf16())
             .flat_map(to_bytes)
             .collect::<Vec<u8>>()
     };
+
     for mark in [None, Some(0xfeff)] {
         for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
             let error = read_properties(&utf_16(mark, to_bytes))
@@ -103,6 +107,7 @@ fn the_environment_follows_the_rule_of_the_images() {
         ("PATH", None),
         ("kafka_num_partitions", None),
     ];
+
     for (name, key) in cases {
         let found: Vec<String> = from_environment([(name, "v")]).into_keys().collect();
         assert_eq!(

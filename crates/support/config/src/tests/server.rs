@@ -91,6 +91,7 @@ fn listeners_are_worked_out() {
             "`inter.broker.listener.name` and `advertised.listeners` contradict each other: the second does not have `SSL`",
         ),
     ];
+
     for (pairs, expected) in cases {
         assert_eq!(server(pairs), *expected, "{pairs:?}");
     }
@@ -162,10 +163,12 @@ fn settings_that_contradict_each_other_are_refused() {
             "needs a listener for them",
         ),
     ];
+
     for (pairs, expected) in cases {
         let found = server(pairs);
         assert!(found.contains(expected), "{pairs:?}: {found}");
     }
+
     let renamed =
         ServerConfig::from_properties([("broker.id", "7")]).expect("one of the names is enough");
     assert_eq!(renamed.node.node_id, base::NodeId(7));
@@ -186,6 +189,7 @@ fn settings_that_contradict_each_other_are_refused() {
             ("max.connections.per.ip.overrides", "::1:5"),
         ],
     ];
+
     for pairs in good {
         assert!(
             server(pairs).contains("://"),
@@ -325,6 +329,7 @@ fn a_server_does_not_start_without_what_matters() {
             "",
         ),
     ];
+
     for (pairs, expected) in cases {
         let config = ServerConfig::from_properties(properties(pairs)).expect("Kafka takes these");
         let missing = config.missing_feature();
@@ -351,6 +356,7 @@ fn a_listener_and_a_mechanism_have_settings_of_their_own() {
         ),
     ])
     .expect("good settings");
+
     let ssl = ["SSL", "SASL_SSL"].map(|name| config.ssl(name));
     assert_eq!(
         ssl.each_ref()
@@ -361,6 +367,7 @@ fn a_listener_and_a_mechanism_have_settings_of_their_own() {
         ssl.each_ref().map(|ssl| &*ssl.ssl_client_auth),
         ["required", "none"]
     );
+
     let lifetimes = [
         ("SSL", "PLAIN"),
         ("SASL_SSL", "PLAIN"),
@@ -423,6 +430,7 @@ fn settings_in_vain_are_known() {
         ("allow.everyone.if.no.acl.found", "false"),
         ("unknown.to.all", "1"),
     ];
+
     let config = ServerConfig::from_properties(file).expect("good settings");
     let WithoutEffect { yet, ever } = config.without_effect();
     assert_eq!(

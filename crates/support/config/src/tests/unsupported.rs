@@ -134,6 +134,7 @@ fn a_server_does_not_start_with_protection_that_it_lacks() {
             "",
         ),
     ];
+
     for (pairs, expected) in cases {
         let missing = ServerConfig::from_properties(properties(pairs))
             .unwrap()

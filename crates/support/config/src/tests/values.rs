@@ -148,6 +148,7 @@ fn values_are_checked() {
         ),
         (ClientMetrics, "match", "colour=blue", false),
     ];
+
     for (scope, key, value, good) in cases {
         let checked = lookup(*scope, key).expect("a known key").check(value);
         assert_eq!(checked.is_ok(), *good, "{key}={value}: {checked:?}");
@@ -208,6 +209,7 @@ fn an_error_names_key_value_and_what_was_expected() {
             "unknown setting `advertised.host.name`: Kafka 3 replaced it with `advertised.listeners`",
         ),
     ];
+
     for (found, expected) in cases {
         assert_eq!(found, expected);
     }

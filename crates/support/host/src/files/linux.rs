@@ -93,6 +93,7 @@ impl LogFile for LinuxFile {
             buffer.truncate(filled);
             return Ok(());
         }
+
         buffer.reserve_exact(length);
         while buffer.len() < end {
             let at = position + (buffer.len() + length - end) as u64;
@@ -103,6 +104,7 @@ impl LogFile for LinuxFile {
                 Err(error) => return Err(error.into()),
             }
         }
+
         // The allocation may have been larger than asked for.
         buffer.truncate(end);
         Ok(())
@@ -208,15 +210,18 @@ mod tests {
         let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
         fs::remove_file(&path).unwrap();
         file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
+
         // Nothing has read the hole, so it has no pages.
         file.set_len(64 << 20).unwrap();
         let (socket, mut peer) = UnixStream::pair().unwrap();
         socket.set_nonblocking(true).unwrap();
+
         let send = |position, length| {
             file.send_cached(socket.as_fd(), position, length)
                 .map_err(|error| error.kind())
         };
         assert_eq!(send(0, 64 << 20), Err(io::ErrorKind::Unsupported));
+
         // Older systems cannot tell what is cached.
         if send(3, 4) != Err(io::ErrorKind::Unsupported) {
             drop(socket);

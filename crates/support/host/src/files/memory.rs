@@ -302,6 +302,7 @@ impl State {
         for change in &self.journal[..survivors] {
             apply(&mut nodes, change);
         }
+
         let survive = |(&id, inode): (&u64, &Inode)| {
             let data = inode.after_crash(&mut random);
             (
@@ -314,6 +315,7 @@ impl State {
                 },
             )
         };
+
         let inodes = self.inodes.iter().map(survive).collect();
         let after = Self {
             durable: nodes.clone(),
@@ -466,6 +468,7 @@ fn enter(state: &Mutex<State>) -> MutexGuard<'_, State> {
         }
         Some(_) => {}
     }
+
     let due = locked.interruption.take();
     drop(locked);
     if let Some(due) = due {
@@ -677,6 +680,7 @@ impl LogFile for MemoryFile {
             Some(Failure::ShortWrite(bytes)) => room = bytes,
             None => {}
         }
+
         if state.capacity.is_some() {
             // A full disk still takes what goes where the file has room already.
             let end = state.inodes[&self.inode]
@@ -687,6 +691,7 @@ impl LogFile for MemoryFile {
                 return Err(io::ErrorKind::StorageFull.into());
             }
         }
+
         let data = &mut state
             .inodes
             .get_mut(&self.inode)
@@ -697,6 +702,7 @@ impl LogFile for MemoryFile {
             .flat_map(|buffer| buffer.iter().copied())
             .collect();
         bytes.truncate(room);
+
         let from = usize::try_from(position).expect("test files are small");
         data.resize(data.len().max(from + bytes.len()), 0);
         data[from..from + bytes.len()].copy_from_slice(&bytes);

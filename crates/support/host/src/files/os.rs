@@ -73,6 +73,7 @@ impl FileSystem for OsFileSystem {
                 entries.push(self::entry(name, &metadata)?);
             }
         }
+
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
     }

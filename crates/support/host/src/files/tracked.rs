@@ -147,6 +147,7 @@ impl Table {
             *handle = Err(io::ErrorKind::NotFound.into());
             closed.push((path, file.is_writable, handle));
         }
+
         let renamed = rename();
         for (path, is_writable, mut handle) in closed {
             let path = if renamed.is_ok() { &moved(path) } else { path };
@@ -158,6 +159,7 @@ impl Table {
             };
             *handle = retry(&open).map(PlainFile);
         }
+
         renamed?;
         self.forget(from);
         self.forget(to);
@@ -228,6 +230,7 @@ mod tests {
             links.filter(|path| path.starts_with(folder)).count()
         };
         fs::create_dir(&a).unwrap();
+
         let create = |name| {
             open(
                 &a.join(name),
@@ -236,6 +239,7 @@ mod tests {
             )
             .unwrap()
         };
+
         let _files = ["twice", "twice", "old"].map(create);
         rename(&a.join("old"), &a.join("new")).unwrap();
         for (from, to) in [(&a, &b), (&b, &c)] {

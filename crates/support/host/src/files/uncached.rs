@@ -57,6 +57,7 @@ impl UncachedFile {
         let mut memory = Vec::new();
         let blocks = aligned(&mut memory, wanted);
         let mut filled = 0;
+
         // Only the end of the file is a part of a block.
         while filled < wanted && filled.is_multiple_of(ALIGNMENT) {
             match rustix::io::pread(
@@ -70,6 +71,7 @@ impl UncachedFile {
                 Err(error) => return Err(error),
             }
         }
+
         buffer.extend_from_slice(&blocks[skipped.min(filled)..(skipped + length).min(filled)]);
         Ok(())
     }

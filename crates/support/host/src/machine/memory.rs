@@ -44,8 +44,10 @@ fn find(read: impl Fn(&Path) -> Option<String>) -> u64 {
             .ok()?
             .checked_mul(1024)
     });
+
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(limits_of).flatten();
+
     // A group without a limit says `max`, or in the first version a number larger than any machine.
     let of_groups = limits
         .filter_map(|path| read(&path)?.trim().parse::<u64>().ok())
@@ -69,6 +71,7 @@ fn limits_of(line: &str) -> Option<Vec<PathBuf>> {
         }
         _ => return None,
     };
+
     let group = Path::new(group.trim_start_matches('/'));
     Some(
         group
@@ -132,6 +135,7 @@ mod tests {
             ],
             3000,
         );
+
         let first = ("/proc/self/cgroup", "5:cpu,cpuacct:/x\n4:memory:/x\n");
         let unlimited = (
             "/sys/fs/cgroup/memory/memory.limit_in_bytes",

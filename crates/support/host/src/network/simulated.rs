@@ -249,6 +249,7 @@ impl State {
             .filter(|(_, asked)| asked.answer.is_none() && asked.due <= self.now)
             .map(|(number, _)| *number)
             .collect();
+
         for number in due {
             let from = self.asked[&number].from;
             let to = self.asked[&number].to;
@@ -271,6 +272,7 @@ impl State {
                     writer: None,
                     is_dead: false,
                 };
+
                 let there = self.next * 2;
                 let pipes = [
                     (there, pipe(from.ip(), to.ip())),
@@ -278,6 +280,7 @@ impl State {
                 ];
                 self.next += 1;
                 self.pipes.extend(pipes);
+
                 let listening = self.listeners.get_mut(&to).expect("seen above");
                 // The server writes into the second and reads from the first.
                 listening.accepted.push_back((there + 1, from));
@@ -286,6 +289,7 @@ impl State {
             } else {
                 Some(Err(io::ErrorKind::ConnectionRefused.into()))
             };
+
             let again = self.now + CONNECT_RETRY_INTERVAL;
             let asked = self.asked.get_mut(&number).expect("it is there");
             match answer {
@@ -414,6 +418,7 @@ impl Member {
             );
             number
         };
+
         let question = ConnectGuard {
             network: &self.network,
             number,
@@ -567,12 +572,14 @@ impl Stream {
         let Some(pipe) = pipes.get_mut(&self.out) else {
             return 0;
         };
+
         let piece: Vec<u8> = buffers
             .iter()
             .flat_map(|buffer| buffer.iter().copied())
             .take(WINDOW)
             .collect();
         (self.out, due, &piece).hash(trace);
+
         let count = piece.len();
         if count > 0 {
             pipe.last = pipe.last.max(due);
@@ -597,6 +604,7 @@ impl AsyncRead for Stream {
         let Some(pipe) = pipes.get_mut(&(self.out ^ 1)) else {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         };
+
         while buffer.remaining() > 0
             && let Some((due, piece)) = pipe.pieces.front_mut()
             && *due <= *now
@@ -609,6 +617,7 @@ impl AsyncRead for Stream {
                 pipe.pieces.pop_front();
             }
         }
+
         if pipe.size < WINDOW {
             pipe.writer.take().into_iter().for_each(Waker::wake);
         }
@@ -705,6 +714,7 @@ mod tests {
         for byte in 0..100 {
             client.write_all(&[byte]).await.unwrap();
         }
+
         let mut bytes = Vec::new();
         assert!(
             poll_now(&mut Box::pin(server.read_buf(&mut bytes)))
@@ -776,6 +786,7 @@ mod tests {
             io::ErrorKind::ConnectionRefused
         );
         network.cut(&server, &client);
+
         let mut lost = Box::pin(client.connect(address));
         assert!(poll_now(&mut lost).await.is_none());
         network.advance(900 * MS);

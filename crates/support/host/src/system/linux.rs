@@ -27,6 +27,7 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
     // `struct cachestat_range`, and `struct cachestat`, which begins with the number of cached pages.
     let range = [position, length];
     let mut counts = [0_u64; 5];
+
     // SAFETY: the file is open. The system reads two numbers of eight bytes from `range`, and writes five to `counts`.
     check(unsafe {
         libc::syscall(
@@ -37,6 +38,7 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
             0,
         )
     })?;
+
     // SAFETY: the call takes no pointer.
     let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as u64;
     Ok(counts[0] == (position + length).div_ceil(page) - position / page)

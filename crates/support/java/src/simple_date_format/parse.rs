@@ -68,6 +68,7 @@ impl Fields {
             }
             _ => {}
         }
+
         let (value, rest) = number(text, max_length)?;
         match letter {
             'y' | 'Y' => {
@@ -120,6 +121,7 @@ impl Fields {
                 self.day.unwrap_or(1),
             ),
         };
+
         let half_day =
             || self.half_day_hour.unwrap_or(0) + if self.afternoon == Some(true) { 12 } else { 0 };
         let hour = self.hour.unwrap_or_else(half_day);
@@ -162,6 +164,7 @@ fn find<'a>(names: &[&str], text: &'a str) -> Option<(i64, &'a str)> {
             0
         }
     });
+
     let (index, length) = lengths
         .enumerate()
         .max_by_key(|(_, length)| *length)
@@ -243,6 +246,7 @@ fn offset(text: &str, colon: bool) -> Option<(i64, &str)> {
                 .then(|| value * 10 + i64::from(digit - b'0'))
         })
     };
+
     let hours = digits(0..hour_digits)?;
     let minutes = digits(minutes_at..minutes_at + 2)?;
     (hours < 24 && minutes < 60).then(|| (sign * (hours * 60 + minutes), &text[minutes_at + 2..]))

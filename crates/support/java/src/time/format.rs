@@ -36,6 +36,7 @@ pub(super) fn write_parts(
             }
             Part::Field(letter, count) => (*letter, *count),
         };
+
         let missing = || Error::new(format!("Unsupported field: {letter}"));
         let hour = i32::from(local.hour());
         let number = match letter {

@@ -85,6 +85,7 @@ fn field<'a>(
             .enumerate()
             .find_map(|(index, name)| Some((index, strip(text, &name)?)))
     };
+
     match letter {
         'M' | 'L' if count >= 3 => {
             let (month, rest) = named(&MONTHS, count == 3)?;
@@ -121,6 +122,7 @@ fn field<'a>(
         }
         _ => {}
     }
+
     let signed = matches!(letter, 'y' | 'u') && text.starts_with('-');
     let digits = &text[usize::from(signed)..];
     let max_length = match letter {
@@ -130,6 +132,7 @@ fn field<'a>(
         _ if count == 1 || matches!(letter, 'y' | 'u') => 9,
         _ => count,
     };
+
     let length = digits
         .bytes()
         .take(max_length)
@@ -138,6 +141,7 @@ fn field<'a>(
     if length < count {
         return None;
     }
+
     let number = digits[..length].parse::<i32>().ok()?;
     let rest = &digits[length..];
     let small = i8::try_from(number).ok();

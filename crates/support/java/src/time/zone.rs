@@ -34,6 +34,7 @@ pub fn zone(name: &str) -> Result<TimeZone, Error> {
             .map(TimeZone::fixed)
             .map_err(|error| Error::new(error.to_string()));
     }
+
     let known = SHORT_ZONES
         .iter()
         .find(|(short, _)| *short == name)
@@ -50,6 +51,7 @@ pub fn parse_offset(text: &str) -> Option<(i32, &str)> {
     };
     let mut rest = &text[1..];
     let mut seconds = 0;
+
     for (index, unit) in [3600, 60, 1].into_iter().enumerate() {
         let part = if index == 0 {
             rest

@@ -163,8 +163,10 @@ impl Authorizer {
         {
             return Verdict::SuperUser;
         }
+
         let mut allowing = None;
         let mut denying = None;
+
         // `for_each` runs the chained iterators as plain loops.
         acls.applying(member, resource_type, name).for_each(|acl| {
             if acl.covers(operation) {
@@ -176,6 +178,7 @@ impl Authorizer {
                 first.get_or_insert(acl);
             }
         });
+
         match (denying, allowing) {
             (Some(acl), _) => Verdict::DeniedBy(acl),
             (None, Some(acl)) => Verdict::AllowedBy(acl),
@@ -217,6 +220,7 @@ impl Authorizer {
         {
             return true;
         }
+
         let has = |acl: &Acl, permission| acl.permission == permission && acl.covers(operation);
         let is_overruled = |allowing: &Acl| {
             let name = &allowing.resource_name;

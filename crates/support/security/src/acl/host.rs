@@ -32,6 +32,7 @@ impl Hosts {
                 prefix_length: width(network),
             });
         };
+
         let (network, prefix_length): (IpAddr, u32) = (network.parse().ok()?, length.parse().ok()?);
         // A client with an IPv4 address is never in a range of IPv6 addresses, so a mapped range would be empty.
         let is_valid = prefix_length <= width(network) && network == network.to_canonical();

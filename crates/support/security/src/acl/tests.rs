@@ -89,6 +89,7 @@ fn only_an_allowed_operation_implies_describing() {
             true,
         );
     }
+
     check(&["ALLOW alice * CREATE t"], Describe, "t", false);
     check(
         &["ALLOW alice * ALTER_CONFIGS t"],
@@ -118,6 +119,7 @@ fn hosts_are_addresses_or_ranges() {
         let found = Hosts::parse(host).map(|hosts| hosts.contains(address.parse().unwrap()));
         assert_eq!(found, expected, "{host} {address}");
     }
+
     check(&["ALLOW alice 10.0.0.0/8 READ t"], Read, "t", true);
     check(
         &[
@@ -218,6 +220,7 @@ fn a_filter_compares_names_unless_it_asks_for_matches() {
         "ALLOW a * READ *",
     ]
     .map(acl);
+
     for (pattern, expected) in [
         (PatternFilter::Any, [true, true, false, false]),
         (PatternFilter::Match, [true; 4]),
@@ -276,6 +279,7 @@ fn groups_of_the_login_and_of_the_cluster_count_alike() {
     ]
     .map(of_group);
     let authorizer = Authorizer::new("Group:root", false).unwrap();
+
     for (login, kept, expected) in [
         ("", "ALLOW bob * READ Group:shop", false),
         ("shop", "ALLOW bob * READ Group:guests", true),
@@ -297,6 +301,7 @@ fn groups_of_the_login_and_of_the_cluster_count_alike() {
                 ..acl(kept)
             }])
             .collect();
+
         let identity = Identity::new(ALICE.principal.to_owned(), &[login]);
         let member = ALICE.in_groups(&identity.groups);
         let verdict =
@@ -308,6 +313,7 @@ fn groups_of_the_login_and_of_the_cluster_count_alike() {
             "{login} {kept}"
         );
     }
+
     let mut acls: Acls = rules.iter().cloned().collect();
     rules.iter().for_each(|acl| acls.remove(acl));
     assert_eq!(acls, Acls::default());

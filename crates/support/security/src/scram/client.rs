@@ -48,6 +48,7 @@ impl AwaitsChallenge {
         if !is_nonce(&nonce) {
             return unusable("the nonce", "it is not printable");
         }
+
         let extension = if is_token { ",tokenauth=true" } else { "" };
         let first_bare = format!("n={},r={nonce}{extension}", escape(username));
         let message = format!("{HEADER}{first_bare}").into_bytes();

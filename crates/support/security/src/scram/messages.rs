@@ -97,6 +97,7 @@ pub(super) fn unescape(hash: Hash, saslname: &str) -> Result<String, Error> {
         name.push(c);
         name.push_str(rest);
     }
+
     if name.is_empty() {
         return Err(malformed(hash, "the user name is empty"));
     }

@@ -38,10 +38,12 @@ impl ClientFirst {
     pub fn read(hash: Hash, message: &[u8]) -> Result<Self, Error> {
         let text = crate::text(hash.name(), message)?;
         let malformed = |reason| malformed(hash, reason);
+
         // `y` means that the client supports channel binding, but the server does not.
         if !text.starts_with("n,") && !text.starts_with("y,") {
             return Err(malformed("it asks for channel binding"));
         }
+
         let bare_at = text.match_indices(',').nth(1).map(|(at, _)| at + 1);
         let (header, bare) =
             text.split_at(bare_at.ok_or_else(|| malformed("its header does not end"))?);
@@ -53,17 +55,20 @@ impl ClientFirst {
                     .ok_or_else(|| malformed("its header has no `a=`"))?,
             ),
         };
+
         let mut attributes = Attributes::of(hash, bare);
         let username = unescape(hash, attributes.expect('n', "it has no user name")?)?;
         let nonce = attributes.expect('r', "it has no nonce")?;
         if !is_nonce(nonce) {
             return Err(malformed("its nonce is not printable"));
         }
+
         if let Some(named) = authorization_id
             && unescape(hash, named)? != username
         {
             return Err(Error::OtherIdentity(crate::excerpt(named)));
         }
+
         let is_token = attributes.extensions()?.contains(&("tokenauth", "true"));
         let header = header.to_owned();
         let bare = bare.to_owned();
@@ -85,6 +90,7 @@ impl ClientFirst {
             is_nonce(nonce),
             "a server makes nonces of printable characters"
         );
+
         let nonce = format!("{}{nonce}", self.nonce);
         let challenge = format!(
             "r={nonce},s={},i={}",
@@ -110,6 +116,7 @@ impl AwaitsProof {
         let hash = self.hash;
         let text = crate::text(hash.name(), message)?;
         let malformed = |reason| malformed(hash, reason);
+
         // The proof comes last. It covers everything before it.
         let (without_proof, proof) = text
             .rsplit_once(",p=")
@@ -122,16 +129,20 @@ impl AwaitsProof {
                 "its channel binding is not that of the first message",
             ));
         }
+
         let nonce = attributes.expect('r', "it has no nonce")?;
         let is_ours = |nonce: &str| bool::from(nonce.as_bytes().ct_eq(self.nonce.as_bytes()));
+
         // librdkafka before 2.6.1 puts its own nonce in front once more.
         if !is_ours(nonce) && !nonce.strip_prefix(&self.client_nonce).is_some_and(is_ours) {
             return Err(malformed("its nonce is not ours"));
         }
+
         attributes.extensions()?;
         if proof.len() != hash.length() {
             return Err(malformed("its proof has the wrong length"));
         }
+
         let signed = format!("{},{without_proof}", self.signed);
         let client_signature = hash.sign(&self.stored_key, signed.as_bytes());
         let client_key = xor(&proof, &client_signature);
@@ -139,6 +150,7 @@ impl AwaitsProof {
         if !is_right {
             return Err(Error::InvalidCredentials);
         }
+
         Ok(format!(
             "v={}",
             encode(&hash.sign(&self.server_key, signed.as_bytes()))

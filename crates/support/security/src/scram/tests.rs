@@ -83,6 +83,7 @@ fn a_client_refuses_bad_challenges() {
             &challenge[..challenge.len().min(60)]
         );
     }
+
     for asked in [0, 1, 4095, 1_000_001, u64::MAX] {
         let challenge = format!("r={nonce},s={SALT},i={asked}");
         let refused = start().prove(challenge.as_bytes()).unwrap_err();
@@ -91,6 +92,7 @@ fn a_client_refuses_bad_challenges() {
             "{refused}"
         );
     }
+
     let refused = start().prove(b"e=unknown-user").unwrap_err();
     assert_eq!(refused, Error::Refused("unknown-user".to_owned()));
 }
@@ -148,6 +150,7 @@ fn a_server_refuses_bad_first_messages() {
             "{message}: {refused}"
         );
     }
+
     let other = ClientFirst::read(Sha256, b"n,a=root,n=user,r=abc").unwrap_err();
     assert_eq!(other, Error::OtherIdentity("root".to_owned()));
     for (message, username, is_token) in [

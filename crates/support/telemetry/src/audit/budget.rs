@@ -96,6 +96,7 @@ impl Budget {
             self.left_out.repeated += 1;
             return Admission::Skip;
         }
+
         let of_source = self
             .lines_by_source
             .get(&source)
@@ -104,11 +105,13 @@ impl Budget {
             self.left_out.over_limit += 1;
             return Admission::Skip;
         }
+
         self.lines += 1;
         self.lines_by_source.insert(source, of_source);
         if !self.writes_repeats {
             self.written.insert(content);
         }
+
         match of_source == self.max_lines_per_source || self.lines == self.max_lines {
             true => Admission::WriteLast,
             false => Admission::Write,
@@ -134,6 +137,7 @@ mod tests {
             (3, 30),
             (4, 40),
         ];
+
         let admissions = events.map(|(source, content)| budget.admit(source, content));
         assert_eq!(
             admissions,

@@ -89,6 +89,7 @@ mod tests {
             tracing::warn!(target: "sql", value = %"é\r\u{2028}", "a\n INFO mainstem_audit: event=change");
             tracing::info!(target: audit::TARGET, "event=login");
         });
+
         let [log, audit_log] = [log, audit_log].map(|file| std::fs::read_to_string(file).unwrap());
         assert_eq!(
             log.trim(),

@@ -32,10 +32,12 @@ pub(super) async fn run(
         () = shared.idle() => Err(Error::Disconnected { address: shared.address.clone() }),
         () = shared.closing.notified() => Ok(()),
     };
+
     if let Err(error) = ended {
         tracing::debug!(address = %shared.address, error = %Chain(&error), "connection ended");
         shared.fail(&error);
     }
+
     if shared.is_aborted.load(Ordering::Acquire) {
         socket.reset();
     }
@@ -76,6 +78,7 @@ async fn read_responses(mut socket: impl AsyncRead + Unpin, shared: &Shared) -> 
                 }
             }
         }
+
         if socket
             .read_buf(&mut buffer)
             .await
@@ -104,6 +107,7 @@ async fn write_requests(
     while let Some(request) = outgoing.recv().await {
         segments.push(request.segments);
         let mut writer: Option<Writer> = request.written;
+
         // A request without a response ends the write. If it failed with a later one, its retry would be a duplicate.
         while writer.is_none()
             && let Ok(request) = outgoing.try_recv()
@@ -111,16 +115,19 @@ async fn write_requests(
             segments.push(request.segments);
             writer = request.written;
         }
+
         let written = async {
             socket.write_all_buf(&mut segments).await?;
             socket.flush().await
         };
+
         // For requests with a response, the time is measured elsewhere.
         let limit = if writer.is_none() {
             FOREVER
         } else {
             shared.request_timeout
         };
+
         let Ok(written) = timeout(limit, written).await else {
             let address = shared.address.clone();
             return Err(Error::RequestTimeout {
@@ -129,6 +136,7 @@ async fn write_requests(
                 after: limit,
             });
         };
+
         if let Err(source) = written {
             // If an unknown server closes the connection, the reader may find the reason.
             if shared.is_broker.get().is_none() {
@@ -136,6 +144,7 @@ async fn write_requests(
             }
             return Err(shared.lost(source));
         }
+
         if let Some(writer) = writer {
             // The caller may have been dropped.
             let _ = writer.send(Ok(()));
@@ -195,6 +204,7 @@ impl Shared {
                 let held = waiting.held.iter().flatten().map(|held| held.timing);
                 in_flight.chain(held).min_by_key(RequestTiming::deadline)
             };
+
             if let Some(timing) = first.filter(|timing| timing.deadline() <= now) {
                 // The response may have arrived while this task had no time to read it.
                 if looks < 2 {
@@ -209,6 +219,7 @@ impl Shared {
                     after: timing.limit,
                 };
             }
+
             looks = 0;
             // Requests that are sent meanwhile have at least this much time.
             let usual = now + self.request_timeout.clamp(SHORTEST, FOREVER);
@@ -226,6 +237,7 @@ impl Shared {
         let received = frame
             .first_chunk::<4>()
             .map_or(-1, |bytes| i32::from_be_bytes(*bytes));
+
         if expected != Some(received) {
             return Err(Error::OutOfStep {
                 address: self.address.clone(),
@@ -233,10 +245,12 @@ impl Shared {
                 received,
             });
         }
+
         if let Some(in_flight) = waiting.queue.pop_front() {
             // The caller may have been dropped.
             let _ = in_flight.sender.send(Ok(frame));
         }
+
         if waiting.queue.is_empty() && waiting.held.is_some() {
             self.all_responded.notify_one();
         }

@@ -141,6 +141,7 @@ async fn hostile_answers_are_errors() {
         fails(|_| vec![0, 0, 0, 4, 0, 0, 0, 99]).await,
         Error::OutOfStep { received: 99, .. }
     ));
+
     let truncated = |id: i32| [&[0, 0, 0, 4][..], &id.to_be_bytes()].concat();
     assert!(matches!(
         fails(truncated).await,
@@ -149,6 +150,7 @@ async fn hostile_answers_are_errors() {
             ..
         }
     ));
+
     // Cut off in the middle of a frame, and never finished.
     assert!(matches!(
         fails(|_| vec![0, 0, 0, 40, 1]).await,
@@ -233,12 +235,14 @@ async fn an_idle_connection_is_closed_and_one_that_waits_is_not() {
         };
         timeout(limit, closed).await.is_ok()
     };
+
     let unused = dialer.open(&address).await.unwrap();
     assert!(is_closed(&unused, Duration::from_secs(30)).await);
     assert!(matches!(
         unused.request(&ListGroupsRequest::default()).await,
         Err(Error::Disconnected { .. })
     ));
+
     let waiting = dialer.open(&address).await.unwrap();
     let _pending = waiting.send(&ListGroupsRequest::default(), 0).unwrap();
     assert!(!is_closed(&waiting, idle * 10).await);
@@ -254,6 +258,7 @@ async fn whoever_stops_waiting_leaves_the_connection_to_others() {
     });
     let connection = dialer().open(&address.await).await.unwrap();
     let request = ListGroupsRequest::default();
+
     for _ in 0..3 {
         tokio::select! {
             biased;
@@ -272,6 +277,7 @@ async fn a_silent_broker_is_noticed_though_nobody_waits_any_more() {
     });
     let connection = dialer().open(&address.await).await.unwrap();
     drop(connection.send(&ListGroupsRequest::default(), 0).unwrap());
+
     let closed = async {
         while connection.is_open() {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -301,6 +307,7 @@ async fn a_request_may_have_less_or_more_time_than_others() {
     let more = Duration::from_millis(100);
     type Change =
         fn(PendingResponse<ListGroupsRequest>, Duration) -> PendingResponse<ListGroupsRequest>;
+
     for (change, by, expected) in [
         (PendingResponse::within as Change, less, less),
         (PendingResponse::waiting_also as Change, more, usual + more),
@@ -337,6 +344,7 @@ async fn frozen_connection() -> (Connection, TcpStream) {
     let (mut socket, _) = listener.accept().await.unwrap();
     let mut frame = [0; 12];
     socket.read_exact(&mut frame).await.unwrap();
+
     let id = i32::from_be_bytes([frame[8], frame[9], frame[10], frame[11]]);
     let version = i16::from_be_bytes([frame[6], frame[7]]);
     socket
@@ -377,6 +385,7 @@ async fn a_request_that_timed_out_does_not_arrive_later() {
     let error = connection.request(&huge_request()).await.unwrap_err();
     drop(connection);
     assert!(matches!(error, Error::RequestTimeout { .. }), "{error:?}");
+
     let ports = [
         socket.peer_addr().unwrap().port(),
         socket.local_addr().unwrap().port(),

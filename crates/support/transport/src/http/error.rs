@@ -99,6 +99,7 @@ impl Error {
                 ..Self::from_tls(url, &cause)
             };
         }
+
         let cause = causes(error).last().unwrap_or(error);
         let is_not_http = cause
             .downcast_ref::<hyper::Error>()

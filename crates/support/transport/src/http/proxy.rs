@@ -103,6 +103,7 @@ impl Proxies {
         if exceptions.split(',').any(|host| host.trim() == "*") {
             return None;
         }
+
         if let Err(error) = Url::parse_with_default_port(proxy, 80) {
             tracing::warn!(
                 "`HTTPS_PROXY={}` has no effect: {error}",
@@ -110,6 +111,7 @@ impl Proxies {
             );
             return None;
         }
+
         let matcher = Matcher::builder()
             .https(proxy)
             .no(exceptions.replace("*.", "."))

@@ -77,6 +77,7 @@ impl StreamingResponse {
                 break searched;
             }
         };
+
         let line = self.buffer.split_to(length);
         Ok((length > 0).then(|| String::from_utf8_lossy(&line).trim_end().to_owned()))
     }

@@ -83,6 +83,7 @@ impl Url {
             None if is_https => 443,
             None => http_port,
         };
+
         let is_forbidden =
             |character: char| character.is_whitespace() || "?#\\".contains(character);
         if host.contains(is_forbidden)
@@ -90,6 +91,7 @@ impl Url {
         {
             return Err(UrlError("it has no valid host"));
         }
+
         if path.contains(['?', '#']) {
             return Err(UrlError("it must not have a query or a fragment"));
         }

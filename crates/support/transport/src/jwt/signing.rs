@@ -47,6 +47,7 @@ impl SigningKey {
         let pem = Pem::Text(format!(
             "-----BEGIN {label}-----\n{content}\n-----END {label}-----\n"
         ));
+
         // The messages of `Pem` name the settings of Kafka's clients.
         let key = pem
             .private_key(passphrase)

@@ -101,6 +101,7 @@ impl Key {
                 .decode(key[name].as_str()?.trim_end_matches('='))
                 .ok()
         };
+
         // Some providers write a sign byte in front.
         let number = |name: &str| {
             Some(
@@ -110,6 +111,7 @@ impl Key {
                     .collect(),
             )
         };
+
         let material = match key["kty"].as_str()? {
             "RSA" => Material::Rsa {
                 modulus: number("n")?,
@@ -125,6 +127,7 @@ impl Key {
             },
             _ => return None,
         };
+
         let is_for_signatures = text("use").is_none_or(|purpose| purpose == "sig");
         is_for_signatures.then(|| Self {
             id: text("kid"),
@@ -182,10 +185,12 @@ impl<'a> Token<'a> {
             .as_str()
             .and_then(Algorithm::named)
             .ok_or(Error::Algorithm)?;
+
         // It names extensions that must be understood, and none is.
         if !header["crit"].is_null() {
             return Err(Error::Malformed);
         }
+
         let signature = URL_SAFE_NO_PAD
             .decode(signature)
             .map_err(|_| Error::Malformed)?;
@@ -220,16 +225,19 @@ impl<'a> Token<'a> {
         named
             .find(|key| self.is_signed_by(key))
             .ok_or(Error::Signature)?;
+
         let claims = object(self.signed.split_once('.').ok_or(Error::Malformed)?.1)?;
         let expires_ms = time_ms(&claims["exp"]).ok_or(Error::NoExpiry)?;
         let tolerated_ms = expires_ms.saturating_add(expected.clock_skew_ms);
         if now_ms >= tolerated_ms {
             return Err(Error::Expired);
         }
+
         let has_begun = |begin_ms| begin_ms <= now_ms + expected.clock_skew_ms;
         if !claims["nbf"].is_null() && !time_ms(&claims["nbf"]).is_some_and(has_begun) {
             return Err(Error::NotYetValid);
         }
+
         if expected
             .issuer
             .as_ref()
@@ -237,10 +245,12 @@ impl<'a> Token<'a> {
         {
             return Err(Error::Issuer);
         }
+
         let is_named = |audience: &String| has_audience(&claims, audience);
         if !expected.audiences.is_empty() && !expected.audiences.iter().any(is_named) {
             return Err(Error::Audience);
         }
+
         let subject = claims[&expected.subject_claim]
             .as_str()
             .map(str::trim)
@@ -309,6 +319,7 @@ mod tests {
                     .extend(changes.as_object().unwrap().clone());
                 URL_SAFE_NO_PAD.encode(part.to_string())
             });
+
         let signed = parts.collect::<Vec<_>>().join(".");
         let token = format!(
             "{signed}.{}",

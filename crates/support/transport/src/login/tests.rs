@@ -129,6 +129,7 @@ impl Peer {
                 }
             },
         }
+
         self.succeed();
         Ok(Vec::new())
     }
@@ -216,6 +217,7 @@ async fn wrong_credentials_are_final_and_one_line() {
         assert!(
             matches!(&error, Error::Sasl(sasl::Error::Refused { mechanism: m, .. }) if *m == mechanism)
         );
+
         let said = error.to_string();
         assert!(
             said.contains("no: the credentials are not valid; check the user")
@@ -238,6 +240,7 @@ async fn a_missing_mechanism_names_those_that_there_are() {
             .contains("does not support PLAIN, only GSSAPI, SCRAM-SHA-512"),
         "{error}"
     );
+
     let address = broker(&[], 0).await;
     let error = open(&address, every_mechanism(USER, PASSWORD)[0].clone())
         .await
@@ -276,6 +279,7 @@ async fn a_session_is_renewed_on_its_connection_while_requests_go_on() {
     for sasl in every_mechanism(USER, PASSWORD) {
         let mechanism = sasl.mechanism();
         let connection = open(&address, sasl).await.unwrap();
+
         // The broker hangs up on any other request between the two of an authentication.
         let renewed = tokio::time::timeout(Duration::from_secs(30), async {
             loop {
@@ -321,9 +325,11 @@ async fn a_renewal_that_is_refused_costs_the_connection_and_no_request() {
             }
         }
     };
+
     let error = tokio::time::timeout(Duration::from_secs(30), failed)
         .await
         .expect("the session ends");
+
     // So that whoever asked does so again, over a new connection.
     assert!(error.is_connection() && error.is_retriable(), "{error:?}");
     assert!(

@@ -48,6 +48,7 @@ impl Endpoint {
                 location: Location::File(file_path(path)),
             });
         }
+
         let (server, path_and_query) =
             Url::parse_resource(text).map_err(|error| settings::Error::BadValue {
                 key: key.to_owned(),

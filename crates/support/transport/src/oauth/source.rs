@@ -92,6 +92,7 @@ impl TokenSource {
         if let Some(roots) = settings.roots {
             endpoint.client.tls.roots = Roots::Pem(roots);
         }
+
         let option = |name: &str| options?.get(name).cloned();
         let required = |value: Option<String>, key, name| match value.or_else(|| option(name)) {
             Some(value) => Ok(value.trim().to_owned()),
@@ -103,6 +104,7 @@ impl TokenSource {
                 Err(settings::Error::Missing { key, because })
             }
         };
+
         let client = Client {
             id: required(settings.client_id, CLIENT_ID, "clientId")?,
             secret: Some(required(settings.client_secret, CLIENT_SECRET, "clientSecret")?.into()),
@@ -115,6 +117,7 @@ impl TokenSource {
                     .map(|name| (name.to_owned(), value.clone())),
             );
         }
+
         if endpoint.is_file() {
             // A file may be replaced at any time.
             settings.refresh = RefreshSchedule {
@@ -124,6 +127,7 @@ impl TokenSource {
                 buffer_seconds: 0,
             };
         }
+
         Ok(Self {
             endpoint,
             client,
@@ -150,6 +154,7 @@ impl TokenSource {
                 result => return result,
             };
             failures += 1;
+
             let next = Instant::now()
                 + self
                     .retry
@@ -173,6 +178,7 @@ impl TokenSource {
                 .await?;
             return AccessToken::read(&response, "access_token", now_ms());
         }
+
         let content = self.endpoint.get().await?;
         match String::from_utf8_lossy(&content)
             .trim_start_matches('\u{feff}')

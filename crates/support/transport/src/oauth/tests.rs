@@ -33,6 +33,7 @@ fn endpoint(statuses: &'static [u16]) -> (String, mpsc::Receiver<String>) {
                 .read_to_string(&mut request)
                 .unwrap();
             requests.send(request).unwrap();
+
             let body = if *status == 200 {
                 r#"{"access_token":"t"}"#
             } else {
@@ -91,6 +92,7 @@ async fn the_settings_of_java_and_librdkafka_make_one_request() {
             ),
             ("t", "p")
         );
+
         let request = requests.recv().unwrap();
         assert!(request.starts_with("POST /token/?v=1 "), "{request}");
         assert!(
@@ -119,6 +121,7 @@ async fn an_outage_is_retried_and_a_refusal_is_not() {
             .await
     };
     fetch(&[503, 429, 200], "").await.unwrap();
+
     let outage = fetch(&[503, 200], "sasl.login.retry.backoff.max.ms=0")
         .await
         .unwrap_err();
@@ -126,6 +129,7 @@ async fn an_outage_is_retried_and_a_refusal_is_not() {
         outage.is_retriable() && !outage.is_authentication(),
         "{outage}"
     );
+
     let refusal = fetch(&[401, 200], "").await.unwrap_err();
     assert!(
         !refusal.is_retriable()
@@ -161,6 +165,7 @@ async fn a_file_is_read_again_and_may_be_empty_while_it_is_written() {
             .to_string()
             .ends_with("larger than 1 MiB")
     );
+
     for (content, expected) in [("\u{feff}a\n", "a"), ("b", "b"), ("", "b")] {
         std::fs::write(file.path(), content).unwrap();
         assert_eq!(provider.token().await.unwrap().value.reveal(), expected);

@@ -70,6 +70,7 @@ async fn each_purpose_has_one_connection() {
         connection(&peers, Purpose::Control)
     );
     assert_eq!((first.unwrap(), again.unwrap()), (0, 0));
+
     for (purpose, expected) in [
         (Purpose::Heartbeat, 1),
         (Purpose::Fetcher(0), 2),
@@ -137,6 +138,7 @@ async fn a_node_that_hangs_up_is_left_alone_for_a_while() {
         std::future::ready(())
     });
     let peers = peers(&[(NODE, &hangs_up.await)]);
+
     for _ in 0..3 {
         assert!(
             connection(&peers, Purpose::Control)

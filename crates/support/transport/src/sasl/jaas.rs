@@ -48,6 +48,7 @@ impl Jaas {
             .into_iter()
             .peekable();
         let mut sections = BTreeMap::new();
+
         while let Some(first) = tokens.next() {
             let (Token::Word(name), Some(Token::Open)) = (first, tokens.next()) else {
                 return Err(expected("a section does not begin with a name and `{`"));
@@ -73,6 +74,7 @@ impl Jaas {
         if !matches!(tokens.next(), Some(Token::Word(flag)) if is_flag(&flag)) {
             return Err("`required` is missing after the module");
         }
+
         let mut options = BTreeMap::new();
         loop {
             match tokens.next() {
@@ -181,6 +183,7 @@ fn escaped(text: &str) -> Option<(char, usize)> {
         .bytes()
         .take_while(|digit| matches!(digit, b'0'..=b'7'))
         .count();
+
     // The largest octal escape is `\377`.
     let digits = digits.min(if text.starts_with(['0', '1', '2', '3']) {
         3
@@ -190,6 +193,7 @@ fn escaped(text: &str) -> Option<(char, usize)> {
     if let Ok(octal) = u8::from_str_radix(&text[..digits], 8) {
         return Some((octal.into(), digits));
     }
+
     let c = text.chars().next()?;
     let meant = match c {
         'a' => '\x07',
@@ -274,6 +278,7 @@ mod tests {
         assert_eq!(classes, ["a.M", "b.N"]);
         assert_eq!(sections["KafkaServer"][0].options["user_a"], "}");
         assert!(sections["Client"].is_empty());
+
         for (text, said) in [
             ("M required;", "does not begin with a name and `{`"),
             ("A { M required a=b };", "the `;` is missing"),

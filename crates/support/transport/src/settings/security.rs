@@ -228,6 +228,7 @@ impl Draft {
             Some(Protocol::SaslSsl) => (true, true),
             None => (tls.is_some(), sasl.is_some()),
         };
+
         if self.protocol.is_none() {
             self.check_without_protocol(is_encrypted, has_sasl)?;
         }
@@ -261,6 +262,7 @@ impl Draft {
                 !is_encrypted && (self.keystore.is_some() || self.certificates.is_some()),
             ),
         ];
+
         let Some((first, _)) = ignored.into_iter().find(|(_, is_ignored)| *is_ignored) else {
             return Ok(());
         };
@@ -287,6 +289,7 @@ impl Draft {
             tls.roots = Roots::Pem(pem.clone());
             tls.roots_opening = self.truststore_opening.clone();
         }
+
         if self.any_host {
             tls.check_host_name = false;
         }
@@ -334,6 +337,7 @@ impl Draft {
                 because,
             });
         };
+
         let in_code = in_code.filter(|sasl| sasl.mechanism() == mechanism);
         match mechanism {
             Mechanism::OauthBearer => self
@@ -370,6 +374,7 @@ impl Draft {
                         in_code.expect("the user can be missing only if the program has set one")
                     );
                 };
+
                 let scram = Scram {
                     username,
                     password: password.into(),
@@ -396,6 +401,7 @@ impl Draft {
         let password = self.password.clone().or_else(|| of_jaas("password"));
         let is_token = of_jaas("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let because = || ", or a user name and password in `sasl.jaas.config`".to_owned();
+
         match (username, password) {
             (Some(username), Some(password)) => Ok(Some((username, password, is_token))),
             (None, None) if may_miss => Ok(None),
@@ -437,6 +443,7 @@ impl Draft {
                 jaas.map(|jaas| &jaas.options),
             )?)));
         }
+
         let mut tokens = match (&self.oauth, jaas) {
             (Some(pairs), _) if self.is_unsecured => of_librdkafka(pairs)?,
             (Some(_), _) => {
@@ -469,6 +476,7 @@ fn of_java(jaas: &Jaas) -> Result<Option<UnsecuredTokens>, Error> {
         lifetime: Duration::from_secs(3600),
         extensions: Extensions::new(),
     };
+
     for (option, value) in &jaas.options {
         let (kind, name) = option.split_once('_').unwrap_or((option, ""));
         let claim = match kind {
@@ -519,6 +527,7 @@ fn of_librdkafka(pairs: &BTreeMap<String, String>) -> Result<UnsecuredTokens, Er
     let principal = get("principal").ok_or_else(|| bad("...", "`principal=NAME` in it"))?;
     let claim = get("principalClaimName").unwrap_or("sub");
     let mut claims = BTreeMap::from([(claim.to_owned(), Claim::Text(principal.to_owned()))]);
+
     if let Some(scope) = get("scope") {
         let list = scope.split(',').map(str::to_owned).collect();
         claims.insert(
@@ -526,6 +535,7 @@ fn of_librdkafka(pairs: &BTreeMap<String, String>) -> Result<UnsecuredTokens, Er
             Claim::List(list),
         );
     }
+
     let seconds = get("lifeSeconds").map_or(Ok(3600), str::parse);
     let seconds = seconds.map_err(|_| {
         bad(

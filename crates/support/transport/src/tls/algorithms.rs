@@ -53,10 +53,12 @@ impl Algorithms {
         if versions.is_empty() {
             return Err(NoAlgorithm::Version(protocols.join(",")));
         }
+
         let mut provider = ring::default_provider();
         provider
             .cipher_suites
             .retain(|suite| versions.contains(&suite.version()));
+
         let supported: Vec<_> = provider.cipher_suites.iter().map(iana_name).collect();
         provider
             .cipher_suites
@@ -72,6 +74,7 @@ impl Algorithms {
             let supported = supported.join(", ");
             return Err(NoAlgorithm::CipherSuite { given, supported });
         }
+
         Ok(Self {
             provider: Arc::new(provider),
             versions,

@@ -172,6 +172,7 @@ impl<'a> CertificateFields<'a> {
         let mut fields = Der(signed).enter(SEQUENCE)?;
         let has_version = fields.optional(EXPLICIT_0)?.is_some();
         fields.take(INTEGER)?;
+
         let signed_algorithm = fields.take(SEQUENCE)?;
         let issuer = fields.take(SEQUENCE)?;
         let mut validity = fields.enter(SEQUENCE)?;
@@ -186,6 +187,7 @@ impl<'a> CertificateFields<'a> {
                 extensions = Der(list).take(SEQUENCE)?;
             }
         }
+
         Ok(Self {
             is_version_1,
             signed,
@@ -216,6 +218,7 @@ impl<'a> CertificateFields<'a> {
             not_after: self.not_after,
             may_sign: self.constraints().is_some_and(|own| own.may_sign()),
         };
+
         let mut names = self.alternative_names()?;
         while !names.is_empty() {
             match names.any()? {
@@ -300,6 +303,7 @@ fn distinguished_name(name: &[u8]) -> Result<(String, Vec<Attribute>), Error> {
                 .iter()
                 .find(|(known, _)| *known == oid)
                 .map(|(_, keyword)| *keyword);
+
             match keyword.zip(text(value)) {
                 Some((keyword, text)) => {
                     written.push(format!("{keyword}={}", escaped(&text)));
@@ -316,6 +320,7 @@ fn distinguished_name(name: &[u8]) -> Result<(String, Vec<Attribute>), Error> {
         }
         parts.push(written.join("+"));
     }
+
     parts.reverse();
     Ok((parts.join(","), known_attributes))
 }
@@ -464,6 +469,7 @@ mod tests {
             read.ip_addresses,
             [IpAddr::from(std::net::Ipv6Addr::LOCALHOST)]
         );
+
         for at in 0..der.len() {
             assert_eq!(Certificate::parse(&der[..at]), None);
             let mut changed = der.clone();

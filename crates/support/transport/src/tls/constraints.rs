@@ -34,6 +34,7 @@ impl<'a> Constraints<'a> {
         };
         let mut extensions = Der(extensions);
         let mut read = Self::default();
+
         while !extensions.is_empty() {
             let mut extension = extensions.enter(SEQUENCE)?;
             let id = extension.take(OID)?;

@@ -115,6 +115,7 @@ impl<'a> Der<'a> {
         };
         let [month, day, hour, minute, second] =
             [10, 8, 6, 4, 2].map(|from_end| number(&digits[digits.len() - from_end..][..2]));
+
         // `DateTime` begins in 1970, and the calendar repeats after 400 years.
         let month =
             DateTime::new(2000 + (year % 400) as u16, month as u8, 1, 0, 0, 0).map_err(|_| BAD)?;

@@ -123,6 +123,7 @@ impl Pem {
             return key.map_err(|error| self.broken(&error));
         }
         let text = String::from_utf8_lossy(text);
+
         // The PEM reader knows the same content under this name.
         let renamed = text.replace(" ENCRYPTED PRIVATE KEY-----", " PRIVATE KEY-----");
         if let Some(info) = PrivatePkcs8KeyDer::pem_slice_iter(renamed.as_bytes()).next() {
@@ -134,6 +135,7 @@ impl Pem {
             })?;
             return Ok(PrivatePkcs8KeyDer::from(key).into());
         }
+
         if text.contains("ENCRYPTED") {
             return Err(Error::EncryptedKey(self.to_string()));
         }
@@ -153,6 +155,7 @@ impl Pem {
             path: place.clone(),
             source: Arc::new(source),
         })?;
+
         match (Kind::of(&bytes), opening.form) {
             (Some(kind), Some(Form::Pem)) => Err(Error::NotPem { place, kind }),
             (Some(kind), _) => Ok(Content::Store(kind, bytes)),

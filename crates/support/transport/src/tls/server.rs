@@ -49,6 +49,7 @@ impl Tls {
                 builder.with_client_cert_verifier(Arc::new(verifier))
             }
         };
+
         let mut config = builder.with_cert_resolver(key);
         // A resumed session would skip the check of the client's certificate, which may have expired since.
         config.session_storage = Arc::new(NoServerSessionStorage {});

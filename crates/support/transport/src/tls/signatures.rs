@@ -27,6 +27,7 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
         all.push(algorithm);
         algorithm
     };
+
     // In TLS 1.2 a scheme names only the hash, and any curve fits. TLS 1.3 takes only the first algorithm of a scheme.
     for (scheme, algorithms) in &mut mapping {
         let (id, hash) = match scheme {
@@ -42,6 +43,7 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
         ));
         *algorithms = extended.leak();
     }
+
     let curves = [
         (alg_id::ECDSA_P521, Curve::P521),
         (alg_id::ECDSA_P384, Curve::P384),
@@ -58,6 +60,7 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
         SignatureScheme::ECDSA_NISTP521_SHA512,
         Vec::from(with_sha512).leak(),
     ));
+
     // The schemes `rsa_pss_pss_*` of RFC 8446.
     for (scheme, id, parameters) in [
         (
@@ -81,6 +84,7 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
             Vec::from([PSS_KEY, id].map(|key| add(key, id, Method::Rsa(parameters)))).leak(),
         ));
     }
+
     WebPkiSupportedAlgorithms {
         all: all.leak(),
         mapping: mapping.leak(),

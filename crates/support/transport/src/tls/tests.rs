@@ -67,6 +67,7 @@ async fn broker(host: &str, shown: &Identity, clients: Option<&Authority>) -> Ad
             builder.with_client_cert_verifier(verifier)
         }
     };
+
     let opening = StoreOptions::default();
     let chain = shown.certificates.chain(&opening).unwrap();
     let key = shown.key.key(&opening).unwrap();
@@ -139,6 +140,7 @@ async fn another_name_is_refused_unless_the_check_is_off() {
         other.contains("is for `broker.example`, not for `localhost`"),
         "{other}"
     );
+
     let any_name = |authority| {
         Some(Tls {
             check_host_name: false,
@@ -146,6 +148,7 @@ async fn another_name_is_refused_unless_the_check_is_off() {
         })
     };
     open(&address, any_name(&authority)).await.unwrap();
+
     let unknown = said(open(&address, any_name(&stranger)).await);
     assert!(
         unknown.contains("the issuer of the certificate"),
@@ -162,6 +165,7 @@ async fn a_certificate_counts_in_its_time_only() {
     let new = issue(&authority, "localhost", |params| {
         params.not_before = date_time_ymd(4001, 1, 1)
     });
+
     for (shown, words) in [(old, "expired"), (new, "not valid yet")] {
         let address = broker("localhost", &shown, None).await;
         for check_host_name in [true, false] {
@@ -189,12 +193,14 @@ async fn a_certificate_that_is_a_root_itself_is_believed() {
             key: Pem::Text(key.serialize_pem()),
         }
     };
+
     let good = own("localhost", |_| {});
     let namesake = own("localhost", |_| {});
     let other_name = own("broker.example", |_| {});
     let old = own("localhost", |params| {
         params.not_after = date_time_ymd(2001, 1, 1)
     });
+
     for (shown, root, check_host_name, refused) in [
         (&good, &good, true, None),
         (&good, &good, false, None),
@@ -245,6 +251,7 @@ async fn a_client_shows_its_certificate_where_it_is_wanted() {
     open(&address, with(Some(issue(&authority, "me", |_| {}))))
         .await
         .unwrap();
+
     let none = said(open(&address, with(None)).await);
     assert!(none.contains("requires a client certificate"), "{none}");
     let other = said(open(&address, with(Some(issue(&stranger, "me", |_| {})))).await);
@@ -257,6 +264,7 @@ async fn the_wrong_protocol_is_told_apart() {
     let encrypted = broker("localhost", &issue(&authority, "localhost", |_| {}), None).await;
     let plaintext = said(open(&encrypted, None).await);
     assert!(plaintext.contains("uses TLS"), "{plaintext}");
+
     // A broker that takes the beginning of TLS for the length of a frame says something, or nothing and hangs up.
     let talkative = fake::listen("localhost", |socket| async move {
         use tokio::io::AsyncWriteExt as _;
@@ -265,6 +273,7 @@ async fn the_wrong_protocol_is_told_apart() {
     });
     let not_tls = said(open(&talkative.await, Some(trusting(&authority))).await);
     assert!(not_tls.contains("does not use TLS"), "{not_tls}");
+
     let silent = fake::listen("localhost", |socket| async move { drop(socket) }).await;
     let closed = open(&silent, Some(trusting(&authority))).await.unwrap_err();
     assert!(
@@ -306,6 +315,7 @@ fn what_cannot_be_read_says_what_to_do() {
         form: Some(Form::Java),
         ..none.clone()
     };
+
     for (result, words) in [
         (
             jks.issuers(&none).map(drop),
@@ -397,6 +407,7 @@ fn clients_with_the_certificates_that_java_takes_are_accepted() {
         .unwrap();
     let verifier = trust::ClientVerifier::new(trusted, ClientAuth::Required, &provider);
     let now = UnixTime::since_unix_epoch(Duration::from_secs(2_000_000_000));
+
     for (names, expected) in [
         ("middle", true),
         ("sha512 middle", true),
@@ -413,6 +424,7 @@ fn clients_with_the_certificates_that_java_takes_are_accepted() {
             expected,
             "{names}"
         );
+
         let mut forged = chain[0].to_vec();
         *forged.last_mut().unwrap() ^= 1;
         assert!(
@@ -422,6 +434,7 @@ fn clients_with_the_certificates_that_java_takes_are_accepted() {
             "{names}"
         );
     }
+
     assert!(
         Certificate::parse(&named("no-signing"))
             .unwrap()

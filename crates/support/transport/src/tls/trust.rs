@@ -62,6 +62,7 @@ impl TrustAnchors {
         if self.certificates.contains(chain.certificate) {
             return Ok(fields.check_validity(chain.now)?);
         }
+
         match fields
             .constraints()
             .filter(|own| self.is_private && (fields.is_version_1 || own.is_issuer))
@@ -92,6 +93,7 @@ impl TrustAnchors {
             if roots.any(|root| top.is_issued_by(root, &self.algorithms)) {
                 break;
             }
+
             let fits = |next: &CertificateFields<'_>| {
                 next.subject == top.issuer
                     && path.iter().all(|below| below.subject != next.subject)
@@ -99,6 +101,7 @@ impl TrustAnchors {
                         own.may_issue(path.len() - 1) && own.allows(chain.purpose)
                     })
             };
+
             let sent = chain.intermediates.iter().take(MAX_INTERMEDIATES);
             // A chain can still have the expired certificate of an issuer beside its renewed one.
             let fitting = sent
@@ -107,6 +110,7 @@ impl TrustAnchors {
             let next = fitting.min_by_key(|next| next.check_validity(chain.now).is_err());
             path.push(next.ok_or(CertificateError::UnknownIssuer)?);
         }
+
         let is_signed = |pair: &[CertificateFields<'_>]| {
             pair[1]
                 .as_issuer()
@@ -115,6 +119,7 @@ impl TrustAnchors {
         if !path.windows(2).rev().all(is_signed) {
             return Err(CertificateError::BadSignature);
         }
+
         path.iter()
             .try_for_each(|fields| fields.check_validity(chain.now))
     }
@@ -225,6 +230,7 @@ impl ServerCertVerifier for ServerVerifier {
                     refusal,
                 )
             })?;
+
         if self.check_host_name {
             self.verify_name(certificate, name)?;
         }

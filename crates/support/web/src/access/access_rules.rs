@@ -71,6 +71,7 @@ impl AccessRules {
             (Knowledge::Unreadable(reason), None) => return Judgement::Unknown(reason.clone()),
             (Knowledge::Acls(snapshot), None) => snapshot,
         };
+
         if !["User:", GROUP_PREFIX]
             .iter()
             .any(|kind| owner.principal().starts_with(kind))
@@ -79,6 +80,7 @@ impl AccessRules {
                 "the brokers do not say which user {owner} is; hand the work over to that user"
             ));
         }
+
         if owner.is_scram_user
             && snapshot
                 .scram_users
@@ -87,6 +89,7 @@ impl AccessRules {
         {
             return Judgement::Denied(format!("the owner {owner} was deleted"));
         }
+
         let has = |right: &Right| {
             snapshot
                 .operations(owner, &right.resource)
@@ -95,6 +98,7 @@ impl AccessRules {
         let is_implied = |right: &Right| {
             right.operation == Operation::Create && has(&Operation::Create.on_cluster())
         };
+
         match rights
             .iter()
             .find(|right| !has(right) && !is_implied(right))
@@ -176,6 +180,7 @@ impl AccessRules {
         let is_probe_open = [Operation::Write, Operation::Delete, Operation::AlterConfigs]
             .into_iter()
             .all(|it| on_probe.contains(it));
+
         // An administrator by ACLs lacks some right, at least that of brokers. Their work must stop when the ACLs go.
         let of_super_user = [
             acl::Operation::Alter,
@@ -185,6 +190,7 @@ impl AccessRules {
         let of_super_user =
             Operations::from_bits(of_super_user.into_iter().map(|it| 1 << it.to_wire()).sum());
         owner.is_super_user = has_more && is_probe_open && on_cluster.includes(of_super_user);
+
         // Where no ACL is needed, every operation is allowed.
         owner.needs_no_acl = has_more_on_probe && is_probe_open;
     }
@@ -222,6 +228,7 @@ impl Snapshot {
             Resource::TransactionalId(id) => (ResourceType::TransactionalId, Some(id.as_str())),
             Resource::AnyTopic => (ResourceType::Topic, None),
         };
+
         let member = self.subject(owner).in_groups(&owner.identity.groups);
         let plain = Authorizer::default();
         let authorizer = self.settings.authorizer.as_ref().unwrap_or(&plain);
@@ -255,6 +262,7 @@ impl Snapshot {
                 }
             }
         };
+
         let allowed = resource_type
             .operations()
             .iter()
@@ -296,6 +304,7 @@ mod tests {
             allows_everyone: Some(false),
             ..Default::default()
         };
+
         for (granted, settings, topic, expected) in [
             (Operations::ALL, BrokerSettings::default(), "a", true),
             (Operations::NONE, BrokerSettings::default(), "a", false),

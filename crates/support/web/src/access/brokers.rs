@@ -69,6 +69,7 @@ impl Bootstrap {
             sasl,
             ..transport::Config::default()
         };
+
         // It reads and decrypts key stores.
         let dialer = tokio::task::spawn_blocking(|| Dialer::new(config)).await;
         let dialer = dialer.map_err(|_| Error::Disconnected {

@@ -195,6 +195,7 @@ impl Caller {
             return Ok(None);
         };
         self.has(&[]).await?;
+
         let account = request
             .proof
             .account
@@ -320,6 +321,7 @@ impl Caller {
             (true, false) => changed_resource(&latest, false),
             (true, true) => None,
         };
+
         if resource.is_some() || detail.is_some() {
             request.audit_change(
                 &resource.unwrap_or_default(),
@@ -366,6 +368,7 @@ impl Request {
                 "this server needs a login: send a user name and password, or a bearer token";
             return Err(Denial::new(StatusCode::UNAUTHORIZED, message));
         };
+
         let renewed = match &self.session {
             Some(session) => Some(session.credentials().await.map_err(Denial::of_session)?),
             None => self.proof.renewed.get().map(|newest| newest.lock().clone()),
@@ -378,6 +381,7 @@ impl Request {
         let (account, found) =
             Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
         self.proof.account.get_or_init(|| account);
+
         let has = |right: &Right| {
             found
                 .get(&right.resource)

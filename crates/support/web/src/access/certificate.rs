@@ -24,6 +24,7 @@ impl CertificateUsers {
                 "`groups.attribute` cannot be `{groups_attribute}`: expected OU, O or DC"
             ));
         }
+
         let proxies = proxies
             .split(';')
             .map(str::trim)
@@ -37,6 +38,7 @@ impl CertificateUsers {
                 "`proxy.principals` cannot have `{name}`: expected one user, such as `User:CN=console`"
             ));
         }
+
         Ok(Self {
             rules: MappingRules::parse(rules)?,
             groups_attribute: groups_attribute.to_owned(),
@@ -106,6 +108,7 @@ mod tests {
             let signed = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
             users.credentials(&Certificate::parse(signed.der()).unwrap(), header)
         };
+
         let ann = Credentials::Certificate(Identity::new("User:ann".to_owned(), &["shop,OU=root"]));
         let header = ann.to_header();
         assert_eq!(Credentials::parse(&header), None);

@@ -86,6 +86,7 @@ impl ClusterUsers {
                     .map(|(identity, _)| identity)
             }
         };
+
         // The broker has verified the token. A console need not have a login of its own, and then cannot read the rules.
         if let (None, Credentials::BearerToken(token)) = (&identity, credentials)
             && let Ok(rules) = self.owners.rules().await
@@ -96,6 +97,7 @@ impl ClusterUsers {
             identity =
                 claim.and_then(|claim| jwt::unverified_claims(token)?[claim].as_str().map(user));
         }
+
         let claimed = Some(credentials.audit_names().0).filter(|name| !name.is_empty());
         let identity = identity.unwrap_or_else(|| {
             Identity::new(claimed.unwrap_or_else(|| "Subject:".to_owned()), &[])
@@ -119,6 +121,7 @@ impl Authenticator for ClusterUsers {
                 };
                 return Ok(Arc::new(account) as Arc<dyn Account>);
             }
+
             for sasl in credentials.sasl_logins(Some(self.preferred.ok_or(LoginError::Refused)?)) {
                 match self
                     .owners
@@ -184,6 +187,7 @@ impl Account for ClusterAccount {
                     result => break result.map_err(|error| login_error(&error))?,
                 }
             };
+
             let operations = |resource| {
                 found
                     .get(resource)
@@ -250,6 +254,7 @@ impl ClusterAccount {
                 Resource::TransactionalId(_) => {}
             }
         }
+
         if !topics.is_empty() {
             found.extend(describe_topics(&broker, Some(topics)).await?);
         }
@@ -321,6 +326,7 @@ async fn find_coordinators(
     };
     let version = broker.version_in::<FindCoordinatorRequest>(&(4..=i16::MAX))?;
     let mut by_coordinator = HashMap::<_, Vec<_>>::new();
+
     for found in broker.request_in(&request, version).await?.coordinators {
         if is_allowed(found.error_code, "FindCoordinator")? {
             let address = Address {
@@ -341,6 +347,7 @@ async fn describe_groups(
         groups,
         include_authorized_operations: true,
     };
+
     // From version 6 on, a group that does not exist is an error without operations (KIP-1043).
     let version = coordinator.version_in::<DescribeGroupsRequest>(&(3..=5))?;
     let mut found = Vec::new();

@@ -45,6 +45,7 @@ impl Credentials {
             let (name, secret) = text.split_once(':')?;
             (!name.is_empty() && !secret.is_empty()).then(|| (name.to_owned(), secret.to_owned()))
         };
+
         if scheme.eq_ignore_ascii_case("basic") {
             // Older clients, such as Python's `requests`, send Latin-1.
             let text = String::from_utf8(BASE64.decode(value).ok()?)
@@ -82,6 +83,7 @@ impl Credentials {
             };
             vec![Sasl::ScramSha512(scram.clone()), Sasl::ScramSha256(scram)]
         };
+
         let mut candidates = match self {
             // A broker takes such a name from a trusted proxy without a password.
             Self::Password { user, .. } if user.starts_with(FORWARDED_USER_PREFIX) => Vec::new(),
@@ -152,6 +154,7 @@ mod tests {
                 password: password.to_owned(),
             })
         };
+
         for (header, expected) in [
             ("Basic YTpiOmM=", password("a", "b:c")),
             (" basic  YTpiOmM ", password("a", "b:c")),

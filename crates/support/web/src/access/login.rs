@@ -166,23 +166,28 @@ impl Login {
             lanes,
             ..
         } = &*self.shared;
+
         let known = || sessions.lock().get(hash).cloned();
         let is_current = |session: &Arc<Session>| session.started.elapsed() < self.login_lifetime;
         if let Some(session) = known().filter(is_current) {
             return Ok(session);
         }
+
         let _lane = lanes[usize::from(hash[0]) % LANES].lock().await;
         let earlier = known();
         if let Some(session) = earlier.clone().filter(is_current) {
             return Ok(session);
         }
+
         let (principal, scheme) = credentials.audit_names();
         let user = hmac::sign(key, principal.as_bytes());
         let user = u64::from_le_bytes(*user.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
+
         // Credentials that were right before are no guess.
         if earlier.is_none() && failures.lock().is_exhausted(address, user, Instant::now()) {
             return Err(Denial::too_many_failures());
         }
+
         let started = Instant::now();
         let actor = audit::Actor {
             principal: &principal,
@@ -199,6 +204,7 @@ impl Login {
                     audit::failed_login(actor, scheme, "wrong credentials");
                 }
             })?;
+
         if earlier.is_none() {
             audit::login(
                 audit::Actor {
@@ -208,6 +214,7 @@ impl Login {
                 scheme,
             );
         }
+
         let session = Arc::new(Session {
             account,
             started,
@@ -240,6 +247,7 @@ impl Session {
                 _ => missing.push(resource),
             }
         }
+
         if missing.is_empty() {
             return Ok(found);
         }

@@ -125,6 +125,7 @@ impl Owners {
         if let Some(fetch) = latest.as_ref().filter(is_current) {
             return fetch.result.clone();
         }
+
         let started = Instant::now();
         let fetched = Box::pin(self.0.fetch()).await;
         let earlier = latest
@@ -135,6 +136,7 @@ impl Owners {
         {
             tracing::warn!("the rights of owners cannot be checked: {reason}");
         }
+
         let result = fetched.map(|knowledge| Arc::new(AccessRules(knowledge)));
         let result = result.map_err(|error| LoginError::Unavailable(Chain(&error).to_string()));
         latest
@@ -160,12 +162,14 @@ impl Shared {
             ..Default::default()
         };
         let cluster = broker.request(&request).await?;
+
         // A request without its right would be a denial in the audit log each time.
         let granted = super::Operations::from_bits(cluster.cluster_authorized_operations);
         if cluster.error_code == ErrorCode::NONE.0 && !granted.contains(super::Operation::Describe)
         {
             return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
         }
+
         let response = broker.request(&all_acls()).await?;
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => {}
@@ -181,6 +185,7 @@ impl Shared {
                 });
             }
         }
+
         let settings = match granted.contains(super::Operation::DescribeConfigs) {
             true => settings(brokers, cluster).await?,
             false => BrokerSettings::default(),
@@ -195,6 +200,7 @@ impl Shared {
                 "the brokers use {class}, whose rules this server does not know"
             )));
         }
+
         let (address, has_groups) = match identify(&broker).await? {
             Some((_, address)) => (address, true),
             None => (
@@ -205,6 +211,7 @@ impl Shared {
                 false,
             ),
         };
+
         let counts = |acl: &Acl| {
             has_groups || !(acl.principal.starts_with(GROUP_PREFIX) || acl.is_membership())
         };
@@ -296,6 +303,7 @@ async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, 
             });
         }
     };
+
     // Apache Kafka lists a setting of its authorizer only if it is set, and then hides the value.
     let value = |key: &str| match configs.iter().find(|entry| *entry.name == *key) {
         Some(entry) if entry.is_sensitive => None,
@@ -306,6 +314,7 @@ async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, 
                 .trim(),
         ),
     };
+
     // A listener can have a claim of its own, and the server does not know the name of its listener.
     let mut claims = configs
         .iter()

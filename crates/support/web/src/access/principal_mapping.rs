@@ -53,6 +53,7 @@ impl MappingRules {
                 ));
             }
         }
+
         Err(format!(
             "no rule of `ssl.principal.mapping.rules` matches `{name}`"
         ))
@@ -140,6 +141,7 @@ mod tests {
         ] {
             assert_eq!(rules.apply(name).as_deref(), Ok(expected));
         }
+
         let error = MappingRules::parse("RULE:CN=a/a/")
             .unwrap()
             .apply("CN=b")

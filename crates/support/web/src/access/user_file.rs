@@ -61,6 +61,7 @@ impl UserFile {
                 "it must have an entry `{entry}` with exactly one login module"
             )));
         };
+
         if module.module != "PropertyFileLoginModule" {
             return Err(error(format!(
                 "Java classes such as `{}` cannot be loaded; use `PropertyFileLoginModule`, or \
@@ -68,6 +69,7 @@ impl UserFile {
                 module.module
             )));
         }
+
         let path = module.options.get("file");
         let path =
             path.ok_or_else(|| error(format!("the entry `{entry}` has no option `file`")))?;
@@ -76,6 +78,7 @@ impl UserFile {
             is_jetty: !module.class.starts_with("org.apache.kafka."),
             roles,
         };
+
         // Kafka Connect lets everybody in if the file is empty.
         if file.read()?.is_empty() {
             return Err(UserFileError {
@@ -119,6 +122,7 @@ impl UserFile {
         if !user.has_password(password.as_bytes()) {
             return Err(LoginError::Refused);
         }
+
         // In ksqlDB, the name of a user is one of their roles.
         let has = |role: &String| role == name || user.roles.contains(role);
         if self

@@ -81,6 +81,7 @@ impl RemoteTopic {
             .ok_or("there is no bootstrap server")?
             .clone();
         self.cluster.bootstrap.rotate_left(1);
+
         let config = transport::Config {
             client_id: "mainstem-audit".to_owned(),
             connect_timeout: TIMEOUT,
@@ -89,11 +90,13 @@ impl RemoteTopic {
             sasl: self.cluster.sasl.clone(),
             ..transport::Config::default()
         };
+
         let dialer = tokio::task::spawn_blocking(|| Dialer::new(config)).await??;
         let topic = MetadataRequestTopic {
             name: Some(Text::from_static(TOPIC)),
             ..Default::default()
         };
+
         // With the defaults of a cluster, the topic would lose its entries after some days.
         let request = MetadataRequest {
             topics: Some(vec![topic]),
@@ -103,6 +106,7 @@ impl RemoteTopic {
         let metadata = dialer.open(&bootstrap).await?.request(&request).await?;
         let topic = metadata.topics.first().ok_or("the response has no topic")?;
         check(topic.error_code)?;
+
         let partition = topic
             .partitions
             .iter()

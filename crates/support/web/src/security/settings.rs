@@ -95,6 +95,7 @@ impl Dialect {
             .obey([AUTHENTICATION, BEHIND_PROXY, TRUSTED_PROXIES, AUDIT_TOPIC])
             .obey(CERTIFICATE_KEYS)
             .include("mainstem.http.", &tls);
+
         match self {
             Self::Mainstem => own,
             Self::Connect => own.include("listeners.https.", &tls).obey([
@@ -165,6 +166,7 @@ impl SecuritySettings {
         let users = read_users(dialect, settings, &mut notices)?;
         let certificates = read_certificates(settings, tls.as_ref(), &mut notices)?;
         let is_behind_proxy = choice(settings, BEHIND_PROXY, &[("false", false), ("true", true)])?;
+
         // Kafka Connect and ksqlDB take passwords without TLS, so their settings must go on working.
         let allows_plain_text = is_behind_proxy || matches!(users, Users::Jaas { .. });
         let is_on_network = dialect.listener(settings).is_some_and(|listener| {
@@ -174,6 +176,7 @@ impl SecuritySettings {
                     .parse::<IpAddr>()
                     .is_ok_and(|address| !address.is_loopback())
         });
+
         if users == Users::Cluster && tls.is_none() && is_on_network && !allows_plain_text {
             return Err(needs_tls());
         }
@@ -190,6 +193,7 @@ impl SecuritySettings {
                     "expected IP addresses or networks, such as `10.0.0.7,10.1.0.0/16`",
                 )
             })?;
+
         let writes_audit_topic =
             choice(settings, AUDIT_TOPIC, &[("false", false), ("true", true)])?;
         if users == Users::Everybody {
@@ -204,6 +208,7 @@ impl SecuritySettings {
                     .map(|_| Notice::new(TRUSTED_PROXIES, "the port has no login")),
             );
         }
+
         Ok(Self {
             tls,
             users,
@@ -257,6 +262,7 @@ fn read_tls(
             .listener(settings)
             .is_some_and(|listener| listener.is_https),
     };
+
     // A setting of the port that the chosen prefix hides must not protect less than it says.
     let asks_for_certificate = |prefix| {
         Ok::<_, Refusal>(read_client_auth(settings, prefix)?.filter(|it| it.1 != ClientAuth::None))
@@ -279,6 +285,7 @@ fn read_tls(
             None => Ok(None),
         };
     }
+
     if dialect != Dialect::Mainstem && prefix != SHARED_PREFIX {
         let hidden = first_with_prefix(settings, OWN_PREFIX)
             .filter(|_| prefix != OWN_PREFIX)
@@ -292,11 +299,13 @@ fn read_tls(
             ));
         }
     }
+
     let refusal = |reason: String| Refusal::new(&format!("{prefix}*"), "[hidden]", reason);
     let own = settings
         .iter()
         .filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     let own = own.filter(|(name, _)| !SERVER_KEYS.contains(name) && !RENEWAL_KEYS.contains(name));
+
     // The part's policy judges unknown ones.
     let own = own
         .map(|(name, value)| (format!("ssl.{name}"), value))
@@ -314,6 +323,7 @@ fn read_tls(
             "a port with TLS needs a certificate; set `{prefix}keystore.location`"
         )));
     }
+
     if let Some((key, ClientAuth::Requested | ClientAuth::Required)) = &client_auth
         && matches!(files.roots, Roots::System)
     {
@@ -322,6 +332,7 @@ fn read_tls(
         );
         return Err(Refusal::new(key, &settings[key], reason));
     }
+
     let [protocols, suites] = ["enabled.protocols", "cipher.suites"]
         .map(|name| list(settings, &format!("{prefix}{name}")));
     let algorithms =
@@ -348,12 +359,14 @@ fn read_client_auth(
         ("false", No),
         ("true", Required),
     ];
+
     let mut keys = ["client.authentication", "client.auth"]
         .into_iter()
         .map(|name| format!("{prefix}{name}"));
     let Some(key) = keys.find(|key| value(settings, key).is_some()) else {
         return Ok(None);
     };
+
     let client_auth = choice(settings, &key, &words)?;
     Ok(Some((key, client_auth)))
 }
@@ -374,6 +387,7 @@ fn read_certificates(
             }));
         return Ok(None);
     }
+
     let refusal = |reason: String| Refusal::new(AUTHENTICATION, "certificate", reason);
     if tls.is_none_or(|tls| tls.client_auth == ClientAuth::None) {
         let prefix = tls.map_or(OWN_PREFIX, |tls| tls.prefix);
@@ -381,6 +395,7 @@ fn read_certificates(
             "the port asks for no certificate; set `{prefix}client.auth` to `requested` or `required`"
         )));
     }
+
     let [rules, attribute, proxies] = CERTIFICATE_KEYS.map(|key| value(settings, key));
     let users = CertificateUsers::new(
         rules.unwrap_or("DEFAULT"),
@@ -425,6 +440,7 @@ fn read_users(
             &[("NONE", false), ("BASIC", true)],
         )?,
     };
+
     if is_cluster {
         name_unused(
             &[JAAS_FILE, "authentication.realm", "authentication.roles"],
@@ -432,6 +448,7 @@ fn read_users(
         );
         return Ok(Users::Cluster);
     }
+
     if !is_basic {
         let keys = [
             JAAS_FILE,
@@ -442,6 +459,7 @@ fn read_users(
         name_unused(&keys, "the port has no login");
         return Ok(Users::Everybody);
     }
+
     if dialect == Dialect::Connect {
         return Ok(Users::Jaas {
             key: "rest.extension.classes",
@@ -450,6 +468,7 @@ fn read_users(
             roles: None,
         });
     }
+
     let required = |key: &str, what: &str| {
         Refusal::new(
             "authentication.method",
@@ -457,6 +476,7 @@ fn read_users(
             format!("set `{key}` to {what}"),
         )
     };
+
     let entry = value(settings, "authentication.realm");
     let entry = entry.ok_or_else(|| {
         required(
@@ -464,6 +484,7 @@ fn read_users(
             "the name of an entry in the JAAS file",
         )
     })?;
+
     // In ksqlDB, the default `*` is no role and lets nobody in.
     let mut roles = list(settings, "authentication.roles");
     roles.retain(|role| role != "*");
@@ -473,6 +494,7 @@ fn read_users(
             "the roles that may use the server, or to `**` for all users",
         ));
     }
+
     let roles = roles.iter().all(|role| role != "**").then_some(roles);
     Ok(Users::Jaas {
         key: "authentication.method",

@@ -90,6 +90,7 @@ impl BlockingConnection {
         stream.set_nodelay(true)?;
         stream.set_write_timeout(Some(write_timeout))?;
         SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)?;
+
         let peer = stream.peer_addr()?;
         let socket = Arc::new(BlockingSocket {
             stream,
@@ -147,6 +148,7 @@ impl BlockingConnection {
             Some(tls) => Stream::new(&mut **tls, &mut &*self.socket).read(buffer),
             None => (&*self.socket).read(buffer),
         };
+
         match read {
             Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
             Err(error)

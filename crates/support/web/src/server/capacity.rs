@@ -135,6 +135,7 @@ impl Capacity {
             table.evict_one();
             return None;
         }
+
         let id = table.next_id;
         let eviction = Arc::new(Notify::new());
         table.next_id += 1;
@@ -292,10 +293,12 @@ impl ActiveRequest {
         {
             return false;
         }
+
         let entry = table.entry(&self.slot);
         if busy_requests == 0 {
             entry.holder = holder.clone();
         }
+
         entry.busy_requests += 1;
         self.is_busy.store(true, Relaxed);
         true

@@ -79,6 +79,7 @@ pub(super) async fn serve(
         has_unread_body: Arc::default(),
         buffered: Arc::default(),
     });
+
     let (socket, mut handle) = Socket::new(stream, connection.clone());
     let upgrade = Arc::<Upgrade>::default();
     let lifetime = async {
@@ -131,16 +132,19 @@ async fn speak_http(
             Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, active, revoked)))
         }
     });
+
     let mut builder = auto::Builder::new(StreamExecutor(connection.clone()));
     builder.http1().max_buf_size(MAX_BUFFER_BYTES);
     builder
         .http2()
         .max_send_buf_size(MAX_BUFFER_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
+
     // Browsers speak HTTP/2 only inside TLS. Without this, they open their web sockets with HTTP/1, which the routes expect.
     if connection.port.options.security.tls.is_none() {
         builder.http2().enable_connect_protocol();
     }
+
     let mut http = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     select! {
         result = &mut http => return connection.report(result),
@@ -151,6 +155,7 @@ async fn speak_http(
         },
     }
     http.as_mut().graceful_shutdown();
+
     // A client can delay a graceful shutdown for ever, with half a request or by ignoring HTTP/2's GOAWAY.
     loop {
         match time::timeout(CLOSE_GRACE, &mut http).await {
@@ -228,6 +233,7 @@ impl Connection {
             Ok(cors) => cors,
             Err(refusal) => return refuse(refusal),
         };
+
         let mut response = if cors.is_some() && request.method() == Method::OPTIONS {
             Response::default()
         } else {
@@ -306,6 +312,7 @@ impl Connection {
                 .await?
                 .into();
         }
+
         if !active.try_become_busy(
             holder,
             if is_probe {

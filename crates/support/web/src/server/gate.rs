@@ -69,6 +69,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         .trusted_proxies
         .client(connection.peer.ip(), hops);
     let framing = Framing::of(&request);
+
     if login
         .open_paths
         .iter()
@@ -79,6 +80,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
             Err(refusal) => connection.refuse(refusal, framing),
         };
     }
+
     let header = request
         .headers()
         .get(header::AUTHORIZATION)
@@ -104,6 +106,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         .map(MatchedPath::as_str);
     let rights = needed(&port.routes, &method, pattern, &path);
     let sessions = login.browser_sessions.as_ref();
+
     // A browser would answer a challenge with its own dialog, and then send that password until it is closed.
     let has_login_page = sessions.is_some() && request.headers().contains_key("sec-fetch-site");
     let refuse = |caller: &Caller, denial: &Denial| {
@@ -113,6 +116,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         }
         response
     };
+
     if let Some(denial) = unusable_certificate.filter(|_| rights.is_some()) {
         return connection.without_reading_body(refuse(&caller, &denial), framing);
     }
@@ -125,6 +129,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
             }
         }
     }
+
     if let Some(rights) = &rights {
         let checked = tokio::select! {
             biased;
@@ -135,6 +140,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
             return connection.without_reading_body(refuse(&caller, &denial), framing);
         }
     }
+
     if let Some(id) = request
         .headers()
         .get(STREAM_ID_HEADER)
@@ -142,11 +148,13 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     {
         caller.join_stream(id);
     }
+
     // A handler that passes the request on to another server copies this header.
     if let Some(certificate @ Credentials::Certificate(_)) = caller.credentials() {
         let value = HeaderValue::try_from(certificate.to_header()).expect("it is printable ASCII");
         request.headers_mut().insert(header::AUTHORIZATION, value);
     }
+
     request.extensions_mut().insert(caller.clone());
     let holder = match rights {
         Some(_) => Holder::User(
@@ -157,6 +165,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         ),
         None => Holder::Stranger(address),
     };
+
     let request = match connection.admit(request, &active, &holder).await {
         Ok(request) => request,
         Err(refusal) => return connection.refuse(refusal, framing),
@@ -168,12 +177,14 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         pending.0.take_if(|_| !response.status().is_server_error());
         response
     };
+
     if let Some(denial) = caller
         .denial()
         .filter(|_| response.status().as_u16() >= 400)
     {
         return refuse(&caller, &denial);
     }
+
     if rights.is_some() {
         if response.status().is_success() {
             caller.audit_end(true);
@@ -203,6 +214,7 @@ fn refuse(
             &format_args!("{call} of {caller}: {}", denial.cause()),
         ),
     }
+
     let mut response = (connection.port.error_format)(status, &denial.to_string());
     let headers = response.headers_mut();
     match status {
@@ -227,6 +239,7 @@ fn needed(
     let Some(pattern) = pattern else {
         return Some(Vec::new());
     };
+
     let method = if method == Method::HEAD {
         &Method::GET
     } else {
@@ -242,6 +255,7 @@ fn needed(
         .split('/')
         .zip(path.split('/'))
         .find(|(part, _)| part.starts_with('{'));
+
     match (route.map(|route| route.need), name) {
         (Some(Need::Nothing), _) => None,
         (Some(Need::Login), _) => Some(Vec::new()),

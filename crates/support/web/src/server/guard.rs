@@ -86,6 +86,7 @@ impl Guard {
                 .get(name)
                 .map(|value| value.to_str().unwrap_or_default())
         };
+
         // HTTP/2 has the host in the URI.
         let host = text("host").or_else(|| uri.authority().map(|authority| authority.as_str()));
         if host.is_some_and(|host| !self.allows_host(host)) {
@@ -96,6 +97,7 @@ impl Guard {
                 message,
             });
         }
+
         if let Some(origin) = headers.get(header::ORIGIN)
             && self
                 .origins
@@ -108,6 +110,7 @@ impl Guard {
                 headers: self.headers,
             }));
         }
+
         // A reverse proxy may replace `Host`. A page of another site can set neither of the other two headers.
         let forwarded_host = text("x-forwarded-host").and_then(|hosts| hosts.split(',').next());
         let is_own = |origin: &str| {
@@ -122,6 +125,7 @@ impl Guard {
             Some(site) if site != "none" && !method.is_safe() => true,
             _ => text("origin").is_some_and(|origin| !is_own(origin)),
         };
+
         if is_foreign {
             let message = "this server takes no requests from pages of other sites".to_owned();
             return Err(Refusal {
@@ -193,6 +197,7 @@ mod tests {
             "a.localhost",
             "192.0.2.1",
         ];
+
         for name in own.into_iter().chain([
             "advertised.example:1",
             "host.docker.internal:9644",
@@ -200,6 +205,7 @@ mod tests {
         ]) {
             assert_eq!(status("127.0.0.1", "GET", &[("host", name)]), 200, "{name}");
         }
+
         for name in [
             "example.com",
             "localhost.example.com:8083",
@@ -212,6 +218,7 @@ mod tests {
             }
             assert_eq!(status("0.0.0.0", "GET", &[("host", name)]), 200, "{name}");
         }
+
         assert_eq!(
             status("127.0.0.1", "GET", &[]),
             200,

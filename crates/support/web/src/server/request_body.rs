@@ -92,6 +92,7 @@ pub(super) async fn read(
         None => limit,
     };
     let mut buffer = Buffer::new(options, holder);
+
     while let Some(chunk) = buffer.within_timeout(next_chunk(&mut body)).await? {
         let length = buffer.bytes.len() + chunk.len();
         if length > max_bytes {
@@ -232,6 +233,7 @@ impl BodyLines {
             Buffer::new(&self.connection.port.options, &self.holder),
         )
         .bytes;
+
         if let Err(error) = result {
             self.has_ended = true;
             self.connection.has_unread_body.store(true, Relaxed);
@@ -252,11 +254,13 @@ impl BodyLines {
             if self.line.bytes.len() <= SMALL_BYTES {
                 self.line.step_started = Instant::now();
             }
+
             self.line.append(&part, max_bytes, Priority::Normal)?;
             if end.is_some() {
                 self.rest.advance(1);
                 return Ok(());
             }
+
             let chunk = next_chunk(&mut self.body);
             let is_small = self.line.bytes.len() <= SMALL_BYTES;
             let chunk = if is_small {

@@ -64,6 +64,7 @@ impl ResponseBody {
             // An error, so that the client does not take the response for complete.
             return Poll::Ready(Some(Err(axum::Error::new("the caller has lost access"))));
         }
+
         if self.rest.is_empty() {
             match ready!(Pin::new(&mut self.body).poll_frame(context)?).map(Frame::into_data) {
                 Some(Ok(data)) => self.rest = data,
@@ -71,6 +72,7 @@ impl ResponseBody {
                 None => return Poll::Ready(None),
             }
         }
+
         Poll::Ready(Some(Ok(Frame::data(
             self.rest.split_to(self.rest.len().min(MAX_CHUNK_BYTES)),
         ))))

@@ -49,6 +49,7 @@ impl Shares {
                 total <= limit && left.is_some_and(is_fair)
             }
         };
+
         if !is_granted {
             return false;
         }
@@ -96,6 +97,7 @@ mod tests {
                 "{holder:?}"
             );
         }
+
         expected
             .iter()
             .for_each(|(holder, amount)| shares.release(holder, *amount));

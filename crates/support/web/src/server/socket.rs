@@ -50,6 +50,7 @@ impl Socket {
         if let Err(error) = configured {
             tracing::debug!(%error, "cannot set the options of a socket; its client has probably left");
         }
+
         let stream = Arc::new(stream);
         let (sender, alive) = oneshot::channel();
         let handle = SocketHandle {
@@ -95,6 +96,7 @@ impl Socket {
                     Ok(())
                 }
             });
+
             match result {
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
                     return Poll::Ready(Err(error));
@@ -116,6 +118,7 @@ impl Socket {
                 result => return Poll::Ready(result),
             }
         }
+
         let timeout = self.connection.port.options.write_timeout;
         ready!(
             self.write_timer
@@ -123,6 +126,7 @@ impl Socket {
                 .as_mut()
                 .poll(context)
         );
+
         // The kernel reports a socket as writable only when much of its buffer is free. A slow client frees less.
         Poll::Ready(match SockRef::from(&*self.stream).send_vectored(buffers) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

@@ -128,6 +128,7 @@ impl Shared {
         if digest == earlier {
             return;
         }
+
         match load(&self.files, self.client_auth, &self.algorithms) {
             Ok(loaded) => {
                 *self.current.lock() = loaded;
@@ -163,6 +164,7 @@ pub(super) async fn accept(connection: &Connection, socket: Socket) -> Option<Bo
     let Some(tls) = &options.security.tls else {
         return Some(Box::new(socket));
     };
+
     match timeout(
         options.header_timeout,
         Box::pin(handshake(connection, tls, socket)),

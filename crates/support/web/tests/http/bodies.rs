@@ -19,6 +19,7 @@ async fn the_ports_limit_is_the_only_one() {
         .await
         .unwrap();
     assert_eq!(response.text(), "3145728 bytes");
+
     let refusal = server.begin_post("/size", 3 * MIB + 1).await.rest().await;
     assert!(refusal.starts_with("HTTP/1.1 413"), "{refusal}");
     assert!(
@@ -150,6 +151,7 @@ async fn a_stream_of_lines_may_pause_and_exceed_the_limit_of_a_body() {
         peer.send_chunk(&("a".repeat(60_000) + "\n")).await;
         peer.expect("[60000 bytes]").await;
     }
+
     peer.send_chunk("final").await;
     peer.send_chunk("").await;
     peer.expect("[5 bytes]").await;

@@ -59,6 +59,7 @@ fn a_request_has_the_prefix_and_the_credentials_of_its_url() {
         (404, Some("b"))
     );
     assert_eq!(response.text(), "until the end");
+
     let request = request.join().unwrap();
     assert!(
         request.starts_with("PUT /base/a%2Fb%5Cc?d=e HTTP/1.1\r\n")
@@ -110,6 +111,7 @@ fn errors_say_how_far_the_request_got() {
             "{error}"
         );
     };
+
     for (response, kind, text) in [
         ("", ErrorKind::NoResponse, "sent no complete response"),
         (
@@ -140,6 +142,7 @@ fn errors_say_how_far_the_request_got() {
     ] {
         check(&client, &respond_once(response).0, kind, text);
     }
+
     // The port is bound, so nobody else has it, but does not listen.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -149,6 +152,7 @@ fn errors_say_how_far_the_request_got() {
     ))
     .unwrap();
     check(&client, &url, ErrorKind::Connect, "cannot be reached: ");
+
     let (_silent, url) = listen("http");
     client.timeout = Some(SHORT);
     check(
@@ -176,6 +180,7 @@ fn a_request_that_would_change_its_meaning_is_not_sent() {
             ErrorKind::InvalidRequest
         );
     }
+
     listener.set_nonblocking(true).unwrap();
     assert!(listener.accept().is_err());
 }
@@ -248,6 +253,7 @@ fn https_trusts_only_the_configured_issuers() {
             ));
         }
     });
+
     let get = |url: &Url, pem, connect_timeout| {
         let mut client = Client::new();
         (client.tls.roots, client.connect_timeout) = (Roots::Pem(pem), connect_timeout);
@@ -259,6 +265,7 @@ fn https_trusts_only_the_configured_issuers() {
             .text(),
         "ok"
     );
+
     for (pem, text) in [
         (Pem::Text(other.cert.pem()), "is not trusted"),
         (Pem::File("missing.pem".into()), "missing.pem"),
@@ -269,6 +276,7 @@ fn https_trusts_only_the_configured_issuers() {
             "{error}"
         );
     }
+
     let (_silent, url) = listen("https");
     let error = get(&url, Pem::Text(own.cert.pem()), SHORT).unwrap_err();
     assert_eq!(

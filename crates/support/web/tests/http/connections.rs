@@ -95,6 +95,7 @@ async fn waiting_connections_on_one_port_lock_out_nobody() {
     let other = Server::start(options).await;
     let mut push = flooded.connect("POST /push HTTP/1.1\r\n\r\n").await;
     flooded.wait_for_handlers(1).await;
+
     let mut waiting = Vec::new();
     for text in [
         "",
@@ -106,10 +107,12 @@ async fn waiting_connections_on_one_port_lock_out_nobody() {
     {
         waiting.push(flooded.connect(text).await);
     }
+
     for server in [&flooded, &other] {
         assert_eq!(server.status(Method::GET, "/health", 0).await, 200);
         assert_eq!(server.status(Method::POST, "/size", 10).await, 200);
     }
+
     for peer in waiting.drain(..16) {
         peer.rest().await;
     }
@@ -170,6 +173,7 @@ async fn invalid_requests_and_panics_cost_only_their_connection() {
             ""
         );
     }
+
     let long_header = format!("GET /health HTTP/1.1\r\nA: {}", "a".repeat(72 << 10));
     assert!(
         !server
@@ -219,6 +223,7 @@ async fn shutdown_ends_streams_and_web_sockets_after_its_timeout_or_when_it_is_a
         } else {
             server.stop();
         }
+
         assert_eq!(soon(&mut server.task).await.is_err(), is_aborted);
         for peer in peers {
             peer.rest().await;

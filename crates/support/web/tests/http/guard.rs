@@ -51,6 +51,7 @@ async fn allowed_origins_get_cors_headers_also_with_refusals() {
         (options.allowed_origins, options.allowed_methods) =
             (vec![allowed.to_owned()], methods.to_owned());
         options.max_body_bytes = 5;
+
         let server = Server::start(options).await;
         for (method, body, status) in [
             (Method::OPTIONS, "", 200),

@@ -79,6 +79,7 @@ async fn hosts_and_bodies_are_checked() {
             .status(),
         421
     );
+
     let stalled = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
     let without_length = Body::from_stream(stream::iter(["abc", "def"].map(Ok::<_, Infallible>)));
     for (body, status) in [

@@ -64,6 +64,7 @@ async fn silent_connections_leave_most_files_to_the_process() {
         let free = open_all_files().len();
         return assert!(free >= 64, "only {free} files are left");
     };
+
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -83,6 +84,7 @@ async fn silent_connections_leave_most_files_to_the_process() {
         .set_read_timeout(Some(Duration::from_secs(20)))
         .unwrap();
     probe.write_all(b"GET /health HTTP/1.0\r\n\r\n").unwrap();
+
     let probed = probe.read_to_string(&mut response);
     assert!(
         child.wait().unwrap().success(),
@@ -124,6 +126,7 @@ async fn plain_http_needs_no_certificates_and_ignores_proxies() {
                 .env("SSL_CERT_DIR", "/dev/null"),
         );
     }
+
     assert_eq!(
         Server::start(options())
             .await

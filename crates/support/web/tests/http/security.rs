@@ -112,6 +112,7 @@ async fn serve_within(
         .get("/push/{name}", READ, endless)
         .get("/socket/{name}", READ, socket)
         .map(|router| router.route("/forgotten", axum::routing::get(async || "secret")));
+
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut options = options();
     (options.capacity, options.security) = (capacity, security);
@@ -175,6 +176,7 @@ async fn each_route_gets_only_callers_with_its_rights() {
             "{call}"
         );
     }
+
     assert_eq!(users.0.lock().logins, 1, "a login is remembered");
     let refused = request(address, "GET /topics/other", ALICE)
         .send()
@@ -206,6 +208,7 @@ async fn a_refused_request_gets_its_response_before_it_has_sent_its_body() {
             "{call}: {response}"
         );
     }
+
     for (authorization, status) in [("", 401), (ALICE, 200)] {
         let response = request(address, "POST /topics/t", authorization)
             .body(vec![0; 100_000])
@@ -223,6 +226,7 @@ async fn one_user_cannot_keep_all_connections_busy() {
     )
     .await;
     let mut streams = Vec::new();
+
     for expected in [200; 31].into_iter().chain([503]) {
         let stream = request(address, "GET /push/t", ALICE)
             .stream()
@@ -231,6 +235,7 @@ async fn one_user_cannot_keep_all_connections_busy() {
         assert_eq!(stream.status(), expected);
         streams.push(stream);
     }
+
     assert_eq!(
         request(address, "GET /health", "")
             .send()
@@ -249,6 +254,7 @@ async fn one_user_gets_all_memory_for_bodies_and_the_next_is_still_served() {
     )
     .await;
     let mut streams = Vec::new();
+
     for (user, bytes, expected) in [
         (ALICE, 4000, 200),
         (ALICE, 4000, 200),
@@ -277,6 +283,7 @@ async fn a_body_that_http_2_buffers_during_a_slow_login_counts_against_the_budge
             .await
             .unwrap();
     tokio::spawn(connection);
+
     let request =
         hyper::Request::post(format!("http://{address}/keep")).header("Authorization", WRONG);
     let response = soon(client.send_request(request.body(Body::from(vec![0_u8; 9000])).unwrap()))
@@ -295,6 +302,7 @@ async fn a_body_that_http_2_buffers_during_a_slow_login_counts_against_the_budge
 async fn the_streams_of_a_connection_reserve_one_window_during_a_slow_login() {
     let (users, security) = with_login(Duration::ZERO);
     users.0.lock().is_frozen = true;
+
     // There is room for the window of only one connection.
     let (address, _server) = serve_within(Capacity::new(32, 2_000_000), security).await;
     let mut refusals = tokio::task::JoinSet::new();
@@ -315,6 +323,7 @@ async fn the_streams_of_a_connection_reserve_one_window_during_a_slow_login() {
         }
         clients.push(client);
     }
+
     let first = soon(refusals.join_next()).await.unwrap().unwrap();
     assert_eq!(first.1, 503);
     for _ in 0..3 {
@@ -333,6 +342,7 @@ async fn a_client_cannot_hide_a_change_by_leaving() {
         .unwrap();
     soon(SLOW_CHANGE.notified()).await;
     drop(socket);
+
     let expected = [
         ("detail", "slow".to_owned()),
         ("outcome", "unknown".to_owned()),
@@ -368,6 +378,7 @@ async fn wrong_passwords_are_slowed_and_an_outage_allows_nothing() {
     users.0.lock().error = Some(LoginError::Unavailable(
         "broker.internal is away".to_owned(),
     ));
+
     let response = request(address, "GET /topics/t", ALICE)
         .send()
         .await
@@ -406,10 +417,12 @@ async fn open_streams_end_when_the_right_or_the_user_is_gone() {
         .await
         .unwrap();
     assert_eq!(push.line().await.unwrap().unwrap(), "first");
+
     let mut socket = TcpStream::connect(address).await.unwrap();
     let headers = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a2V5";
     let upgrade = format!("GET /socket/t HTTP/1.1\r\nAuthorization: {ALICE}\r\n{headers}\r\n\r\n");
     socket.write_all(upgrade.as_bytes()).await.unwrap();
+
     let mut status = [0; 12];
     socket.read_exact(&mut status).await.unwrap();
     assert_eq!(&status, b"HTTP/1.1 101");

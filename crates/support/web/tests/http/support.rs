@@ -169,6 +169,7 @@ fn router(events: &broadcast::Sender<&'static str>) -> Router {
             }),
         )
     };
+
     let echo_socket = async |events: Events, upgrade: WebSocketUpgrade| {
         let handler = events.subscribe();
         upgrade.on_upgrade(async move |mut socket| {
@@ -178,6 +179,7 @@ fn router(events: &broadcast::Sender<&'static str>) -> Router {
             drop(handler);
         })
     };
+
     let flood_socket = async |events: Events, upgrade: WebSocketUpgrade| {
         let handler = events.subscribe();
         upgrade.on_upgrade(async move |mut socket| {

@@ -38,11 +38,13 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
         });
         clusters.push(nodes);
     }
+
     let turns = (&servers[..], options.runs.div_ceil(2));
     let mib = options.mib.div_ceil(4);
     servers
         .iter()
         .try_for_each(|server| latency::prepare(server, options.time))?;
+
     // Small batches first, which warm the JVMs best.
     for (batches, batch_bytes) in throughput::BATCHES.into_iter().rev() {
         bench.rounds(
@@ -57,6 +59,7 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
             },
         )?;
     }
+
     for rate in [10_000, 1000] {
         latency::steady(bench, turns, PREFIX, rate)?;
     }
@@ -70,6 +73,7 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
             server.kind,
             100.0 * idle.processor_seconds / idle.seconds,
         );
+
         let memory = server
             .pids
             .iter()
@@ -81,6 +85,7 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
             memory,
         );
     }
+
     for (server, nodes) in servers.iter().zip(clusters) {
         for (row, pause) in failover::pauses(tools, &nodes, &bench.folder)? {
             bench.add(&row, server.kind, pause);

@@ -44,6 +44,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             mib,
         )?;
     }
+
     let [rate, cost] = throughput::rows("catch up from the disk");
     let rows = [
         rate,
@@ -71,6 +72,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             total.seconds += cost.seconds;
             total.processor_seconds += cost.processor_seconds;
         }
+
         let ([rate, cost], [_, p99]) = (total.of_mib(COLD_PASSES * mib), percentiles(meanwhile));
         Ok(vec![rate, cost, p99])
     })?;
@@ -199,6 +201,7 @@ fn produce(
         )?;
         (sent, in_flight) = (sent + count, in_flight + 1);
     }
+
     (0..in_flight).try_for_each(|_| {
         connection
             .receive()?

@@ -31,6 +31,7 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
         .truncate(true)
         .open(path)?;
     fs::remove_file(path)?;
+
     let received = measure(|| {
         Ok((0..mib).try_for_each(|_| {
             socket
@@ -38,6 +39,7 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
                 .and_then(|()| file.write_all(&chunk))
         })?)
     })?;
+
     let sent = measure(|| {
         let mut position = 0;
         while position < mib << 20 {
@@ -64,6 +66,7 @@ fn measure(work: impl FnOnce() -> Result<()>) -> Result<Cost> {
             .parse::<f64>()?
             / 1e9)
     };
+
     let before = used()?;
     let begun = Instant::now();
     work()?;

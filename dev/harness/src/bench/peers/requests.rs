@@ -41,12 +41,14 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
         server.create(TOPIC, CONNECTIONS)?;
         server.create(FLUSHED_TOPIC, CONNECTIONS)?;
     }
+
     let name = "unflushed single records, 64 partitions";
     bench.rounds(
         turns,
         &[Row::rate(name, "1/s"), Row::cost(name, "CPU-µs")],
         |server, round| single_records(server, (TOPIC, CONNECTIONS), time(server, round)),
     )?;
+
     for (name, partitions) in [
         ("flushed single records, 64 partitions", CONNECTIONS),
         ("flushed single records, 1 partition", 1),
@@ -55,6 +57,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             single_records(server, (FLUSHED_TOPIC, partitions), round_time)
         })?;
     }
+
     for server in servers {
         for (key_type, topic) in [(0_u8, "__consumer_offsets"), (1, "__transaction_state")] {
             let mut connection = Connection::to(&server.addresses[0])?;
@@ -69,6 +72,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             server.flush_each(topic)?;
         }
     }
+
     bench.rounds(
         turns,
         &[Row::rate("flushed offset commits, 64 groups", "1/s")],
@@ -105,6 +109,7 @@ pub(super) fn drive(
             .iter_mut()
             .zip(&mut connections)
             .try_for_each(|(client, connection)| client.send(connection))?;
+
         while busy > 0 {
             ensure!(
                 poll(&mut polled, Some(&RESPONSE_TIMEOUT))? > 0,
@@ -221,6 +226,7 @@ fn commits(server: &Server, time: Duration) -> Result<Vec<f64>> {
             0_i64,
             [text("")]
         ];
+
         let mut client = Committer {
             group,
             request: request((8, 2), &body),
@@ -233,6 +239,7 @@ fn commits(server: &Server, time: Duration) -> Result<Vec<f64>> {
         })?;
         clients.push(client);
     }
+
     let (_, values) = drive(server, &mut clients, time)?;
     for Committer { group, offset, .. } in clients {
         let fetch = request((9, 1), &fields![[group], [one_partition(TOPIC, 0)]]);
@@ -265,12 +272,14 @@ impl Client for Transactor {
             producer: (producer, epoch),
             ..
         } = self;
+
         if self.has_record {
             return connection.send(&request(
                 (26, 5),
                 &fields![0_u8, [id], producer, epoch, 1_u8, 0_u8],
             ));
         }
+
         let topic = compact(FLUSHED_TOPIC.as_bytes());
         let batch = compact(&thin::batch(1, Some((*producer, *epoch))));
         let body = fields![
@@ -326,6 +335,7 @@ fn transactions(server: &Server, time: Duration) -> Result<Vec<f64>> {
             has_record: false,
         });
     }
+
     let before = stored(server, FLUSHED_TOPIC)?;
     let (count, values) = drive(server, &mut clients, time)?;
     thin::retry("not each transaction has its record and its marker", || {

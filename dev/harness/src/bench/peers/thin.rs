@@ -90,6 +90,7 @@ impl Connection {
             offset,
             FETCH_BYTES
         ];
+
         let mut response = self.ask(&request((1, 4), &body))?;
         // High watermark, last stable offset, no aborted transactions, and the length of the records.
         let records = response
@@ -100,6 +101,7 @@ impl Connection {
             .0;
         let mut at = 0;
         let mut next = offset;
+
         while let Ok(length) = Response(&records[at..])
             .skip(LENGTH_AT)
             .and_then(|rest| rest.number(4))
@@ -194,6 +196,7 @@ pub(super) fn batch(count: i32, producer: Option<(i64, i16)>) -> Vec<u8> {
         ];
         records.extend(fields![[varint(2 * record.len())], [record]]);
     }
+
     let now_ms = SystemTime::UNIX_EPOCH
         .elapsed()
         .unwrap_or_default()
@@ -251,6 +254,7 @@ pub(super) fn write_to_each(
             if left.is_empty() {
                 break;
             }
+
             let mut connection = Connection::to(address)?;
             let mut response = connection.ask(&produce(topic, &left, &record))?;
             for _ in 0..response.skip(4)?.skip_text()?.number(4)? {
@@ -265,6 +269,7 @@ pub(super) fn write_to_each(
                 }
             }
         }
+
         ensure!(!leaders.iter().any(String::is_empty), "{topic}");
         Ok(())
     })?;

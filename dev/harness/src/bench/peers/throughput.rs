@@ -49,6 +49,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             ]
             .concat())
         })?;
+
         for _ in 0..runs {
             let costs = plain_copy::there_and_back(&bench.folder.join("copy"), mib)?;
             for (rows, cost) in [&rows[0], &rows[2]].into_iter().zip(costs) {
@@ -58,6 +59,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             }
         }
     }
+
     let (batches, batch_bytes) = BATCHES[0];
     bench.rounds(
         (servers, runs),
@@ -103,8 +105,10 @@ pub(super) fn fill(
         "-X",
         "linger.ms=5",
     ]);
+
     // The library's default, which this program raises. Its own memory would be what is measured.
     producer.args(["-X", "queue.buffering.max.messages=100000"]);
+
     // Its exit code also counts events that nobody has read.
     let (outcome, cost) = server.measure(|| process::capture(&mut producer, b"", RUN_TIMEOUT))?;
     let ends = (0..)
@@ -132,6 +136,7 @@ fn consume(tools: &Tools, server: &Server, topic: &str, mib: u64) -> Result<()> 
         "-c",
         &count(mib).to_string(),
     ]);
+
     // By default it rests for a second whenever its queue is full.
     consumer.args([
         "-X",
@@ -139,6 +144,7 @@ fn consume(tools: &Tools, server: &Server, topic: &str, mib: u64) -> Result<()> 
         "-X",
         "fetch.wait.max.ms=10",
     ]);
+
     let said = process::capture(&mut consumer, b"", RUN_TIMEOUT)?.ok()?;
     let expected = format!("{} messages ({} bytes) consumed", count(mib), mib << 20);
     ensure!(said.contains(&expected), "not all was consumed: {said}");

@@ -37,6 +37,7 @@ impl Format {
             "BIGINT" => ("long", "int64"),
             _ => ("string", "string"),
         };
+
         match self {
             Self::Json => None,
             Self::Avro => {

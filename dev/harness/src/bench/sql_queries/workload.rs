@@ -291,6 +291,7 @@ impl Query {
                 .parse()
                 .ok()
         };
+
         let mut digest = Digest::default();
         let mut table = HashMap::new();
         for line in lines.lines() {
@@ -306,6 +307,7 @@ impl Query {
                 (None, price) => digest.add_row(price.unwrap_or(0), || line.to_owned()),
             }
         }
+
         table
             .into_values()
             .flatten()
@@ -331,6 +333,7 @@ pub(super) fn generate(
             r#"{id} {{"id":"{id}",{details},"item":"item number {id}","ts":{opened}}}"#
         )?;
     }
+
     let [mut all, mut filtered, mut joined, mut sessions, mut early] = [Digest::default(); 5];
     let mut by_auction: HashMap<u64, Vec<Bid>> = HashMap::new();
     let mut slices = HashMap::new();
@@ -351,15 +354,18 @@ pub(super) fn generate(
         );
         writeln!(bids, "{auction} {bid}")?;
         all.add_row(price, || bid);
+
         let offer = || format!(r#""auction":"{auction}","price":{price}"#);
         if bidder % 123 == 0 {
             filtered.add_row(price, offer);
         }
+
         let pair = || format!(r#"{},"bidder":{bidder},{}"#, offer(), details(auction));
         joined.add_row(price, pair);
         if (opened(auction)..=opened(auction) + HOP).contains(&ts) {
             early.add_row(price, pair);
         }
+
         by_auction.entry(auction).or_default().push(Bid {
             bidder,
             price,
@@ -367,12 +373,14 @@ pub(super) fn generate(
             ts,
         });
         *slices.entry((auction, ts / HOP)).or_insert(0) += 1;
+
         let (last, count) = open_sessions.entry(bidder).or_insert((ts, 0));
         if ts - *last > WINDOW {
             sessions.add_count(std::mem::take(count));
         }
         (*last, *count) = (ts, *count + 1);
     }
+
     open_sessions
         .into_values()
         .for_each(|(_, count)| sessions.add_count(count));
@@ -383,6 +391,7 @@ pub(super) fn generate(
         *tumbling.entry((auction, slice / hops)).or_insert(0) += count;
         (0..hops).for_each(|hop| *hopping.entry((auction, slice - hop)).or_insert(0) += count);
     }
+
     let [tumbling, hopping] =
         [tumbling, hopping].map(|counts| Digest::of_counts(counts.into_values()));
     Ok([
@@ -416,6 +425,7 @@ fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
         mut busiest,
         mut windows,
     ] = [Digest::default(); 7];
+
     for (auction, bids) in auctions {
         let add = |digest: &mut Digest, price: u64| {
             digest.add_row(price, || {
@@ -429,6 +439,7 @@ fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
             .rev()
             .take(3)
             .for_each(|price| top.add_count(*price));
+
         let mut last_times = HashMap::new();
         let mut channels = HashMap::new();
         let mut time_before = bids[0].ts;
@@ -442,6 +453,7 @@ fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
             add(&mut moving, bids[frame].iter().map(|bid| bid.price).sum());
             *channels.entry(bid.channel).or_insert(0) += 1;
         }
+
         last_times
             .into_values()
             .for_each(|time| last.add_count(time));

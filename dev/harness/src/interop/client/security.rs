@@ -69,6 +69,7 @@ impl Security {
                     line(&format!("ssl.{store}.location"), &self.file(file));
                 }
             }
+
             if *name == "MTLS" {
                 line("ssl.client.auth", "required");
             }
@@ -81,6 +82,7 @@ impl Security {
                     _ => "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
                 };
                 line("sasl.enabled.mechanisms", mechanisms);
+
                 for mechanism in mechanisms.to_lowercase().split(',') {
                     line(
                         &format!("{mechanism}.sasl.jaas.config"),
@@ -95,6 +97,7 @@ impl Security {
                 }
             }
         }
+
         lines.push(("listeners".to_owned(), listeners.join(",")));
         lines.push(("listener.security.protocol.map".to_owned(), map));
         lines
@@ -149,6 +152,7 @@ fn write_certificates(folder: &Path) -> Result<()> {
     let (authority, stranger) = (authority("the issuer")?, authority("a stranger")?);
     write("ca", authority.pem())?;
     write("stranger-ca", stranger.pem())?;
+
     let local = ["localhost", "127.0.0.1"];
     write("broker", issue(&authority, &local, |_| {})?)?;
     write("misnamed", issue(&authority, &["broker.example"], |_| {})?)?;
@@ -158,6 +162,7 @@ fn write_certificates(folder: &Path) -> Result<()> {
             params.not_after = date_time_ymd(2001, 1, 1)
         })?,
     )?;
+
     // The broker knows a client by the name of its certificate.
     let named = |params: &mut CertificateParams| {
         params.distinguished_name.push(DnType::CommonName, "client")
@@ -178,6 +183,7 @@ fn make_stores(folder: &Path) -> Result<()> {
             .ok()
             .with_context(|| format!("{program} {line}"))
     };
+
     let client = "-in client.pem -inkey client.pem -certfile ca.pem -name client";
     run(
         "openssl",

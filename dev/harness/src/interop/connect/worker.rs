@@ -88,6 +88,7 @@ impl Worker {
         for (key, value) in SETTINGS.iter().chain(more) {
             writeln!(text, "{key}={value}")?;
         }
+
         fs::write(folder.join("worker.properties"), text)?;
         let libraries = tools.connect_libraries();
         let process = launch(kind, java, &libraries, folder, 1)?;
@@ -175,6 +176,7 @@ fn launch(kind: Kind, java: Java, libraries: &Path, folder: &Path, starts: u32) 
             command
         }
     };
+
     // Without colours, a log can be searched.
     command
         .arg(folder.join("worker.properties"))
@@ -199,6 +201,7 @@ fn request(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, Stri
         stream,
         "{method} {path} HTTP/1.0\r\nHost: 127.0.0.1:{port}\r\n{kind}Content-Length: {length}\r\n\r\n{body}"
     )?;
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
     let (head, body) = answer

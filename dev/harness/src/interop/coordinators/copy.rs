@@ -44,6 +44,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     let brokers = nodes.bootstrap();
     let logs = session.logs()?;
     let tools = session.tools;
+
     for (name, is_group) in [("assigned", false), ("grouped", true)] {
         let mut job = Job {
             name,
@@ -94,8 +95,10 @@ impl Job<'_> {
                 ],
             )?;
         }
+
         self.write_input()?;
         self.start_all(SMALL)?;
+
         // Each node is killed once, and so each coordinator and each leader.
         for node in 1..=COUNT {
             self.wait_for_progress()?;
@@ -104,6 +107,7 @@ impl Job<'_> {
             self.workers[node - 1].kill()?;
             nodes.order(&format!("start {node}"))?;
         }
+
         self.wait_for_progress()?;
         (1..=COUNT).try_for_each(|node| nodes.order(&format!("kill {node}")))?;
         nodes.order("restore")?;
@@ -180,6 +184,7 @@ impl Job<'_> {
             "10000",
             "--enable-random-aborts",
         ]);
+
         if self.is_group {
             command.args(["--group-mode", "--use-group-metadata"]);
         }
@@ -256,6 +261,7 @@ impl Job<'_> {
                 "partition {partition} has {number} behind {before:?}"
             );
         }
+
         let all = self.kcat().consume(
             &[
                 "-t",

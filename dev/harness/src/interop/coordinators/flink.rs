@@ -21,6 +21,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         .args(["-proc:none", "-cp", &libraries, &source("FlinkSink"), "-d"])
         .arg(&compiled);
     process::capture(&mut javac, b"", PROGRAM_TIMEOUT)?.ok()?;
+
     let classes = format!("{libraries}:{}", compiled.display());
     // After a failure, the first finds open transactions by trying ids, and the second lists them.
     for naming in ["INCREMENTING", "POOLING"] {
@@ -32,6 +33,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
                     &broker.address,
                     &["topic", "create", &topic, "--partitions", "3"],
                 )?;
+
                 let mut job = program("FlinkSink", &classes);
                 job.args([&broker.address, &topic, &NUMBERS.to_string(), naming]);
                 contains(
@@ -39,6 +41,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
                     &process::capture(&mut job, b"", PROGRAM_TIMEOUT)?.ok()?,
                     "2 failures",
                 )?;
+
                 let read = |isolation: &str| {
                     let arguments = ["-t", &topic, "-X", &format!("isolation.level={isolation}")];
                     Kcat {
@@ -46,6 +49,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
                     }
                     .consume(&arguments, "%s\n")
                 };
+
                 // Markers follow a moment after the commit.
                 let committed = process::until("last number", CLIENT_TIMEOUT, || {
                     thread::sleep(Duration::from_millis(200));

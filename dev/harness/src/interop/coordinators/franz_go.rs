@@ -27,6 +27,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         });
         return Ok(());
     };
+
     let broker = session.broker(SETTINGS)?;
     let logs = session.logs()?;
     for test in TESTS {
@@ -38,9 +39,11 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
             command
                 .env("KGO_TEST_RF", "1")
                 .env("KGO_TEST_RECORDS", RECORDS);
+
             let outcome = process::capture(&mut command, b"", PROGRAM_TIMEOUT)?;
             let log = logs.join(format!("{test}.log"));
             fs::write(&log, outcome.all())?;
+
             // A test skips itself if the broker lacks an API.
             let passed = outcome.stdout.contains(&format!("--- PASS: {test} "))
                 && !outcome.stdout.contains("--- SKIP");

@@ -61,6 +61,7 @@ fn patterns(java: Java<'_>, logs: &Path) -> Result<()> {
         })
     })?;
     group.stop()?;
+
     for ((partition, offset), count) in group.count("records_consumed") {
         ensure!(
             count == expected(offset),
@@ -84,6 +85,7 @@ fn kills(java: Java<'_>, logs: &Path, nodes: &Nodes) -> Result<()> {
         group.wait("last record", has_all)?;
         nodes.order(&format!("start {node}"))?;
     }
+
     group.stop()?;
     // A record comes again if its acknowledgement has failed, and only then.
     let twice = group
@@ -119,6 +121,7 @@ impl<'a> Group<'a> {
                 &PARTITIONS.to_string(),
             ],
         )?;
+
         let member = |member: &str| {
             let mut command = java.command(
                 CONSUMER,
@@ -167,6 +170,7 @@ impl<'a> Group<'a> {
             }
             .produce(&arguments, &lines(0..PORTION))?;
         }
+
         self.end += PORTION;
         Ok(())
     }
@@ -184,6 +188,7 @@ impl<'a> Group<'a> {
             .map(|member| member.output() + "\n")
             .collect();
         let mut counts = BTreeMap::new();
+
         for event in named(&said, name).filter(|event| event["success"] != false) {
             for part in event["partitions"].as_array().into_iter().flatten() {
                 for offset in part["offsets"]

@@ -15,6 +15,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
         if !session.selected(&name) {
             continue;
         }
+
         // The topics of the test have fixed names, so each run needs a broker of its own.
         let mut broker = session.broker_of(session.kind, protocol, SETTINGS)?;
         let tools = session.tools;
@@ -27,6 +28,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
                 &log,
                 PROGRAM_TIMEOUT,
             )?;
+
             let said = fs::read_to_string(&log)?;
             contains("the verdict", &said, "\nSUCCESS\n")?;
             for complaint in [
@@ -39,6 +41,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
                     log.display()
                 );
             }
+
             broker.stop()?;
             let records = Dump::new(broker.data(), tools.kafka_libraries())
                 .internal_topic("__consumer_offsets")?;

@@ -46,12 +46,14 @@ fn creates(java: Java<'_>) -> Result<()> {
         .topics("--create --topic orders --partitions 3 --replication-factor 1")?
         .ok()?;
     same("the first time", &created, "Created topic orders.\n")?;
+
     let again = java
         .topics("--create --topic orders --partitions 3")?
         .refused()?;
     contains("the second time", &again, "TopicExistsException")?;
     java.topics("--create --topic orders --if-not-exists")?
         .ok()?;
+
     let warned = java
         .topics("--create --topic dotted.name --partitions 1")?
         .ok()?;
@@ -60,6 +62,7 @@ fn creates(java: Java<'_>) -> Result<()> {
         &warned,
         "WARNING: Due to limitations in metric names",
     )?;
+
     let collides = java
         .topics("--create --topic dotted_name --partitions 1")?
         .refused()?;
@@ -92,6 +95,7 @@ fn refuses(java: Java<'_>) -> Result<()> {
         "--topic odd --config segment.bytes=-1",
         "segment.bytes",
     )?;
+
     let listed = java.topics("--list")?.ok()?;
     ensure!(
         !listed.contains("odd") && !listed.contains("wide"),
@@ -114,11 +118,13 @@ fn describes(java: Java<'_>) -> Result<()> {
     for setting in ["cleanup.policy=compact", "retention.ms=1000000"] {
         contains("its settings", &described, setting)?;
     }
+
     for partition in 0..2 {
         let line =
             format!("\tTopic: described\tPartition: {partition}\tLeader: 1\tReplicas: 1\tIsr: 1\t");
         contains("a partition", &described, &line)?;
     }
+
     let id = described
         .split("TopicId: ")
         .nth(1)
@@ -133,6 +139,7 @@ fn describes(java: Java<'_>) -> Result<()> {
             .ok()?,
         "",
     )?;
+
     let missing = java.topics("--describe --topic missing")?.refused()?;
     contains(
         "a topic that is not there",
@@ -193,6 +200,7 @@ fn topic_configs(java: Java<'_>) -> Result<()> {
         &altered.ok()?,
         "Completed updating config for topic tuned.",
     )?;
+
     let described = java.configs("--describe --topic tuned")?.ok()?;
     let line = "retention.ms=5000 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=5000";
     contains("--describe", &described, line)?;
@@ -203,11 +211,13 @@ fn topic_configs(java: Java<'_>) -> Result<()> {
     )?;
     java.configs("--alter --topic tuned --delete-config retention.ms")?
         .ok()?;
+
     let described = java.configs("--describe --topic tuned")?.ok()?;
     ensure!(
         !described.contains("retention.ms"),
         "still there: {described}"
     );
+
     let all = java.configs("--describe --all --topic tuned")?.ok()?;
     contains("--all", &all, "retention.ms=604800000 sensitive=false")
 }
@@ -241,10 +251,12 @@ fn broker_configs(java: Java<'_>) -> Result<()> {
     )?;
     java.topics("--create --topic inherits --partitions 1")?
         .ok()?;
+
     let inherited = java.configs("--describe --all --topic inherits")?.ok()?;
     contains("a topic inherits it", &inherited, "retention.ms=86400000")?;
     java.configs("--alter --broker-defaults --delete-config log.retention.ms")?
         .ok()?;
+
     let said = java
         .configs("--alter --broker 1 --add-config node.id=7")?
         .refused()?;
@@ -278,6 +290,7 @@ fn log_dirs(java: Java<'_>) -> Result<()> {
     let json: Value = serde_json::from_str(json)?;
     let folder = &json["brokers"][0]["logDirs"][0];
     ensure!(folder["error"].is_null(), "{folder}");
+
     let partitions = folder["partitions"].as_array().context("no partitions")?;
     let sizes: Vec<u64> = partitions
         .iter()
@@ -315,6 +328,7 @@ fn api_versions(java: Java<'_>) -> Result<()> {
     ] {
         contains("an API", &said, api)?;
     }
+
     ensure!(
         !said.contains("UNKNOWN("),
         "it names an API that Kafka does not have:\n{said}"

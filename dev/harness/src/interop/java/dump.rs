@@ -26,6 +26,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     let lines = lines();
     let written = write(session, kcat, &lines);
     session.check("writes topics of several shapes, and a group", || written);
+
     let data = broker.data();
     session.check("stops cleanly", || broker.stop());
     let dump = Dump::new(data, session.tools.kafka_libraries());
@@ -37,6 +38,7 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
             dump.records(&format!("{codec}-0"), &lines)
         });
     }
+
     session.check("reads headers, keys and nulls", || dump.headers());
     session.check("finds the offset index in order", || dump.indexes("index"));
     session.check("finds the time index in order", || {
@@ -67,6 +69,7 @@ fn write(session: &Session<'_>, kcat: Kcat<'_>, lines: &str) -> Result<()> {
         "--partitions",
         "1",
     ];
+
     let small = ["--config", "segment.bytes=1048576"];
     session
         .run_java(
@@ -75,12 +78,14 @@ fn write(session: &Session<'_>, kcat: Kcat<'_>, lines: &str) -> Result<()> {
             "",
         )?
         .ok()?;
+
     // An idempotent producer leaves something to find in the producer snapshots.
     let small = ["-X", "enable.idempotence=true", "-X", "batch.size=65536"];
     kcat.produce(&[&["-t", "rolled", "-p", "0"][..], &small].concat(), lines)?;
     for codec in ["gzip", "snappy", "lz4", "zstd"] {
         kcat.produce(&["-t", codec, "-p", "0", "-z", codec], lines)?;
     }
+
     kcat.produce(
         &[
             "-t", "headed", "-p", "0", "-H", "a=1", "-H", "b=2", "-Z", "-K:",
@@ -149,6 +154,7 @@ impl Dump {
             .collect();
         let mut command = broker::java(&self.libraries, "org.apache.kafka.tools.DumpLogSegments");
         command.arg("--files").arg(files.join(",")).args(options);
+
         let said = process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()?;
         for complaint in [
             "isvalid: false",

@@ -35,6 +35,7 @@ fn describes(java: Java<'_>) -> Result<()> {
     )?;
     java.consume("--topic watched --group watchers --from-beginning --max-messages 3")?;
     contains("--list", &java.groups("--list")?.ok()?, "watchers\n")?;
+
     let lag = lag_of(java, "watchers")?;
     ensure!(lag == 0, "the lag is {lag}");
     let state = java.groups("--describe --group watchers --state")?.ok()?;
@@ -43,6 +44,7 @@ fn describes(java: Java<'_>) -> Result<()> {
         .find(|line| line.starts_with("watchers"))
         .unwrap_or_default();
     ensure!(row.contains("Empty") && row.ends_with('0'), "{state}");
+
     let all = java.groups("--list --state")?.ok()?;
     ensure!(
         all.lines()
@@ -56,6 +58,7 @@ fn describes(java: Java<'_>) -> Result<()> {
             .ok()?,
         "watchers",
     )?;
+
     let missing = java.groups("--describe --group nobody")?.all();
     contains(
         "a group that is not there",
@@ -106,6 +109,7 @@ fn resets(java: Java<'_>) -> Result<()> {
     ensure!(lag_of(java, "watchers")? == 0, "not at the end");
     reset("--to-datetime 2000-01-01T00:00:00.000 --execute")?;
     ensure!(lag_of(java, "watchers")? == 3, "not back in time");
+
     let again = java.consume("--topic watched --group watchers --max-messages 3")?;
     ensure!(again.lines().count() == 3, "{again}");
     Ok(())
@@ -118,6 +122,7 @@ fn deletes(java: Java<'_>) -> Result<()> {
     contains("--delete-offsets", &said, "Successful")?;
     java.produce("--topic watched", "d\n")?;
     java.consume("--topic watched --group leavers --from-beginning --max-messages 1")?;
+
     let said = java.groups("--delete --group leavers")?.ok()?;
     contains(
         "--delete",
@@ -128,6 +133,7 @@ fn deletes(java: Java<'_>) -> Result<()> {
         !java.groups("--list")?.ok()?.contains("leavers"),
         "it is still listed"
     );
+
     let said = java.groups("--delete --group nobody")?.all();
     contains(
         "a group that is not there",
@@ -146,6 +152,7 @@ fn active(java: Java<'_>, logs: &Path) -> Result<()> {
     );
     let mut member = Process::start("member", &mut command, &logs.join("busy.log"))?;
     member.until("the record", CLIENT_TIMEOUT, |said| said.contains("a\n"))?;
+
     let members = java
         .groups("--describe --group busy --members --verbose")?
         .ok()?;
@@ -157,6 +164,7 @@ fn active(java: Java<'_>, logs: &Path) -> Result<()> {
         &java.groups("--describe --group busy --state")?.ok()?,
         "Stable",
     )?;
+
     let said = java
         .groups("--reset-offsets --group busy --topic busy --to-earliest --execute")?
         .all();
@@ -165,6 +173,7 @@ fn active(java: Java<'_>, logs: &Path) -> Result<()> {
         &said,
         "Assignments can only be reset if the group 'busy' is inactive",
     )?;
+
     let said = java.groups("--delete --group busy")?.all();
     contains("a deletion", &said, "GroupNotEmptyException")?;
     member.stop(CLIENT_TIMEOUT)?;

@@ -20,6 +20,7 @@ pub(super) fn run(session: &mut Session<'_>, java: Java<'_>) {
             compressed(java, codec)
         });
     }
+
     session.check(
         "console consumer reads one partition from an offset",
         || from_offset(java),
@@ -27,6 +28,7 @@ pub(super) fn run(session: &mut Session<'_>, java: Java<'_>) {
     session.check("kafka-get-offsets finds the ends and a time", || {
         offsets(java)
     });
+
     let folder = session.logs();
     session.check("kafka-delete-records moves the log start", || {
         delete_records(java, &folder?)
@@ -45,6 +47,7 @@ fn console(java: Java<'_>) -> Result<()> {
         .collect();
     let reader = "--reader-property parse.key=true --reader-property parse.headers=true";
     java.produce(&format!("--topic console {reader}"), &input)?;
+
     let printed = "--formatter-property print.key=true --formatter-property print.headers=true \
                    --formatter-property print.offset=true --formatter-property print.partition=true";
     let found = java.consume(&format!(
@@ -88,6 +91,7 @@ fn offsets(java: Java<'_>) -> Result<()> {
         "--topic measured --producer-property partitioner.ignore.keys=true",
         "a\n",
     )?;
+
     let ask = |time: &str| {
         java.run(
             "org.apache.kafka.tools.GetOffsetShell",
@@ -104,6 +108,7 @@ fn offsets(java: Java<'_>) -> Result<()> {
         Ok(())
     })?;
     same("a time long ago", &ask("1000")?, "console:0:0\n")?;
+
     let both = java
         .run(
             "org.apache.kafka.tools.GetOffsetShell",
@@ -123,6 +128,7 @@ fn delete_records(java: Java<'_>, folder: &Path) -> Result<()> {
         &list,
         r#"{"partitions":[{"topic":"trimmed","partition":0,"offset":3}],"version":1}"#,
     )?;
+
     let arguments = format!("--offset-json-file {}", list.display());
     let said = java
         .run("org.apache.kafka.tools.DeleteRecordsCommand", &arguments)?
@@ -149,6 +155,7 @@ fn performance(java: Java<'_>) -> Result<()> {
         "--throughput",
         "-1",
     ]);
+
     let said = process::capture(&mut produce, b"", Duration::from_secs(120))?.ok()?;
     contains("producer", &said, "50000 records sent")?;
     let consume = "--topic fast --num-records 50000 --timeout 30000 --hide-header";

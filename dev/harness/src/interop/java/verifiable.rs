@@ -77,6 +77,7 @@ fn consumer(java: Java<'_>, logs: &Path) -> Result<()> {
         "--max-messages",
         "10000",
     ];
+
     let mut command = java.command(CONSUMER, &arguments);
     let mut reader = Process::start("consumer", &mut command, &logs.join("verifier.log"))?;
     reader.wait(CLIENT_TIMEOUT)?;

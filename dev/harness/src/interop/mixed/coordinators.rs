@@ -25,6 +25,7 @@ pub(super) fn run(session: &mut Session<'_>, address: &str, assignment: &str) {
             .args(["--bootstrap-server", address]);
         process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()
     };
+
     let expected: Vec<&str> = IDS.iter().flat_map(|id| [*id; 2]).collect();
     let has_all = |output: String| -> Result<()> {
         let mut lines: Vec<&str> = output.lines().collect();
@@ -37,14 +38,17 @@ pub(super) fn run(session: &mut Session<'_>, address: &str, assignment: &str) {
             let setting = format!("transactional.id={id}");
             Kcat { address }.produce(&["-t", TOPIC, "-p", partition, "-X", &setting], &format!("{id}\n"))?;
         }
+
         let read = format!("kafka-console-consumer --topic {TOPIC} --from-beginning --max-messages {RECORDS}");
         has_all(tool(&format!("{read} --isolation-level read_committed"))?)?;
+
         // librdkafka uses the first protocol of transactions, and our client the second.
         tool(&format!("kafka-topics --create --topic second --replica-assignment {assignment}"))?;
         for id in IDS {
             let load = "--num-records 100 --record-size 20000 --throughput -1";
             tool(&format!("kafka-producer-perf-test --topic second {load} --transactional-id {id}"))?;
         }
+
         let read = "kafka-console-consumer --topic second --from-beginning --isolation-level read_committed";
         let offsets = tool(&format!("{read} --max-messages 400 --formatter-property print.value=false --formatter-property print.offset=true"))?;
         same("records", &offsets.lines().count().to_string(), "400")

@@ -33,6 +33,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         KAFKA[0],
         KAFKA[1],
     ];
+
     let mut member = session.broker_of(Kind::Kafka, "kafka-member", &settings)?;
     let mut written = Workload {
         brokers: nodes.bootstrap(),
@@ -126,6 +127,7 @@ impl Workload {
                 &numbers,
             )?;
         }
+
         self.count += 500;
         Ok(())
     }

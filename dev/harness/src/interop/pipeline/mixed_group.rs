@@ -42,6 +42,7 @@ pub(super) fn run(tools: &Tools, folder: &Path) -> Result<()> {
             SETTINGS,
         )
     };
+
     let mut workers = [start(Kind::Mainstem)?, start(Kind::Kafka)?];
     let path = folder.join("lines.txt");
     let is_over = AtomicBool::new(false);
@@ -53,6 +54,7 @@ pub(super) fn run(tools: &Tools, folder: &Path) -> Result<()> {
         (killed, writer.join().expect("the writer does not panic"))
     });
     killed?;
+
     let expected: String = (0..written?).map(line).collect();
     for topic in TOPICS {
         let found = process::until("all lines", RECOVERY_TIMEOUT, || {
@@ -81,6 +83,7 @@ fn kill_each(broker: &Broker, workers: &mut [Worker; 2], file: &Path) -> Result<
             });
             workers[leader].put(topic, &config.to_string())?;
         }
+
         process::until("a running task on each worker", RECOVERY_TIMEOUT, || {
             let owners = TOPICS
                 .iter()

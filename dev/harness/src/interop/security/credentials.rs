@@ -25,6 +25,7 @@ impl Credentials {
             fs::remove_dir_all(folder)?;
         }
         fs::create_dir_all(folder)?;
+
         let made = Self(folder.to_owned());
         made.run(
             "openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -subj /CN=issuer",

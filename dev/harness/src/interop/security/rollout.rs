@@ -85,6 +85,7 @@ impl Cluster<'_> {
         }
         fs::create_dir_all(&self.folder)?;
         (0..NODES).try_for_each(|node| self.format(node))?;
+
         let mut nodes = (0..NODES)
             .map(|node| self.launch(node, Stage::Plaintext))
             .collect::<Result<Vec<_>>>()?;
@@ -96,10 +97,12 @@ impl Cluster<'_> {
             "node",
             "node-secret",
         )?;
+
         let mut before = self.produce("PLAINTEXT")?;
         self.roll(&mut nodes, Stage::Added, &mut before)?;
         let mut after = self.produce("SECURE")?;
         self.roll(&mut nodes, Stage::Switched, &mut before)?;
+
         let before = finished(before)?;
         self.roll(&mut nodes, Stage::Removed, &mut after)?;
         for (topic, said) in [("PLAINTEXT", before), ("SECURE", finished(after)?)] {
@@ -187,6 +190,7 @@ impl Cluster<'_> {
                 String::new()
             }
         };
+
         let voters: Vec<_> = (0..VOTERS)
             .map(|voter| id(voter) + &self.address(voter, to_controllers))
             .collect();
@@ -204,6 +208,7 @@ impl Cluster<'_> {
             if self.has_static_voters { "voters" } else { "bootstrap.servers" },
             voters.join(","),
         );
+
         if stage >= Stage::Added {
             text += &format!(
                 "{}sasl.enabled.mechanisms={MECHANISM}
@@ -215,6 +220,7 @@ impl Cluster<'_> {
                 module = login_module(),
             );
         }
+
         let path = self.folder.join(format!("{}.properties", node + 1));
         fs::write(&path, text)?;
         Ok(path)
@@ -230,6 +236,7 @@ impl Cluster<'_> {
             "--config",
         ]);
         format.arg(self.settings(node, Stage::Plaintext)?);
+
         if !self.has_static_voters && node < VOTERS {
             let voter = |at: usize| {
                 format!(
@@ -243,6 +250,7 @@ impl Cluster<'_> {
                 .arg("--initial-controllers")
                 .arg((0..VOTERS).map(voter).collect::<Vec<_>>().join(","));
         }
+
         process::capture(&mut format, b"", START_TIMEOUT)?
             .ok()
             .map(drop)
@@ -268,12 +276,14 @@ impl Cluster<'_> {
             );
             settings += &self.credentials.stores();
         }
+
         let file = self.folder.join(format!("{listener}.properties"));
         let address = self.address(0, listener);
         fs::write(&file, settings)?;
         let mut command = Java::at(self.tools, &address)
             .command(PRODUCER, &["--topic", listener, "--throughput", "200"]);
         command.arg("--command-config").arg(&file);
+
         let mut producer = Process::start("producer", &mut command, &file.with_extension("log"))?;
         has_acknowledged(&mut producer, 1)?;
         Ok(producer)
@@ -282,6 +292,7 @@ impl Cluster<'_> {
     fn kcat(&self, arguments: &[&str]) -> Result<String> {
         let issuer = format!("ssl.ca.location={}", self.credentials.path("ca.pem"));
         let mechanism = format!("sasl.mechanism={MECHANISM}");
+
         // This version of librdkafka cannot compare an IP address with a certificate.
         let any_name = "ssl.endpoint.identification.algorithm=none";
         let settings = [
@@ -292,6 +303,7 @@ impl Cluster<'_> {
             "sasl.username=node",
             "sasl.password=node-secret",
         ];
+
         let settings: Vec<_> = settings
             .into_iter()
             .flat_map(|setting| ["-X", setting])

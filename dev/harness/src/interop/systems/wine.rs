@@ -29,12 +29,14 @@ impl Wine {
         if prefix.exists() {
             fs::remove_dir_all(&prefix)?;
         }
+
         let wine = Self { prefix };
         fs::create_dir_all(wine.path("kafka/bin"))?;
         fs::create_dir_all(wine.prefix.join("dosdevices"))?;
         for (drive, folder) in [("c:", "../drive_c"), ("z:", "/")] {
             std::os::unix::fs::symlink(folder, wine.prefix.join("dosdevices").join(drive))?;
         }
+
         // Wine's services keep the output of the first program open, so that must not be a pipe.
         let log = wine.prefix.join("boot.log");
         process::between(
@@ -43,6 +45,7 @@ impl Wine {
             &log,
             CLIENT_TIMEOUT,
         )?;
+
         let mut boot = wine.command("wine");
         process::between(
             boot.args(["winecfg", "-v", "win10"]),
@@ -50,6 +53,7 @@ impl Wine {
             &log,
             Duration::from_secs(300),
         )?;
+
         let mut compile = Command::new("x86_64-w64-mingw32-gcc");
         compile
             .arg("-shared")

@@ -175,6 +175,7 @@ mod tests {
                 lines: Vec::new(),
             },
         );
+
         let text = answers.text();
         assert_eq!(
             text,

@@ -56,6 +56,7 @@ impl<'a> Line<'a> {
                 .context("`>` wants a file and its content")?;
             return Ok(Self::File { name, content });
         }
+
         if let Some(command) = line.strip_prefix('!') {
             let by_kafka = command.starts_with('=');
             return Ok(Self::Prepare {
@@ -63,6 +64,7 @@ impl<'a> Line<'a> {
                 by_kafka,
             });
         }
+
         if let Some(awaited) = line.strip_prefix('*') {
             let (text, command) = awaited
                 .split_once(' ')
@@ -106,6 +108,7 @@ impl<'a> Command<'a> {
                 .map(|line| self.neutral(line, names))
                 .collect(),
         };
+
         if self.any_order {
             lines.sort();
         }
@@ -181,6 +184,7 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
         ]
         .map(|(pattern, name)| (Regex::new(pattern).expect("it is fixed"), name))
     });
+
     let mut line = line.trim_end().to_owned();
     // ACLs come in no order, and the first one has a space before it.
     if line.starts_with(" \t(principal=") {
@@ -189,16 +193,19 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
     for (text, name) in names {
         line = line.replace(text, name);
     }
+
     // The fields of JSON come in no order.
     if let Ok(value @ Value::Object(_)) = serde_json::from_str::<Value>(&line) {
         line = sorted(value).to_string();
     }
+
     // The settings of a topic come in no order.
     if let Some((before, configs)) = line.split_once("Configs: ") {
         let mut configs: Vec<&str> = configs.split(',').collect();
         configs.sort_unstable();
         line = format!("{before}Configs: {}", configs.join(","));
     }
+
     let id = |found: &Captures<'_>| {
         let is_id = found[2].contains(char::is_uppercase) && found[2].contains(char::is_lowercase);
         format!(
@@ -208,6 +215,7 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
             &found[3]
         )
     };
+
     // First, because a part of a token's secret can look like an id. The keys of SCRAM are as long, and are the same in each run.
     let secret = if line.contains("storedKey") {
         "$0"
@@ -282,6 +290,7 @@ mod tests {
             (plain.words, plain.input, plain.any_order, plain.any_number),
             ("a b", None, false, false)
         );
+
         let line = "~%a b < in.txt";
         let marked = Command {
             line,
@@ -304,6 +313,7 @@ mod tests {
             without_numbers("5 sent, 0.25 ms, -1, 1.2E-4, v2, Infinity"),
             "N sent, N ms, N, N, vN, N"
         );
+
         // A fraction of 13 digits looks like a timestamp.
         assert_eq!(
             without_numbers(&neutral("rate 14.1796060471552", &[])),

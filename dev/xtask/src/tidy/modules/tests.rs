@@ -127,6 +127,7 @@ fn a_circle_in_the_real_broker_is_found() {
             files.push((name, fs::read_to_string(path).unwrap_or_default()));
         }
     }
+
     assert_eq!(problems(&files), [""; 0]);
     let (_, text) = files
         .iter_mut()

@@ -76,6 +76,7 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
     if principal.starts_with("User:") {
         return;
     }
+
     // If the brokers cannot be asked, the change fails, too, and says why.
     match has_groups(admin).await {
         Ok(false) => note!(

@@ -44,6 +44,7 @@ fn prefix(text: &str) -> Result<String, String> {
     {
         return Err("expected the beginning of a topic's name, such as `shop-`".to_owned());
     }
+
     match RESERVED
         .iter()
         .find(|own| own.starts_with(prefix) || prefix.starts_with(**own))
@@ -78,6 +79,7 @@ impl Arguments {
                 ]
             }
         };
+
         let acls = rights.into_iter().map(|(operation, resource_type, start)| {
             let name = format!("{start}{}", self.prefix);
             super::allowing(

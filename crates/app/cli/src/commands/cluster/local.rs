@@ -74,6 +74,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         cluster.watch().await;
         Ok(())
     };
+
     let result = tokio::select! {
         result = running => result,
         _ = signals.next() => {
@@ -127,6 +128,7 @@ impl Cluster {
             })?;
             self.processes.insert(node.id, pid);
         }
+
         for _ in 0..self.nodes.len() {
             if let (id, Event::Ended(_)) = self.next().await {
                 let node = self.nodes.iter().find(|node| node.id == id);
@@ -177,6 +179,7 @@ impl Cluster {
                     )
                 }
             };
+
             let again = self
                 .nodes
                 .iter()
@@ -243,18 +246,21 @@ impl Cluster {
             let pid = or_dash(self.process(node));
             lines.push(format!("  Node {}  {}  process {pid}", node.id, node.kafka));
         }
+
         let fate = if is_kept {
             ""
         } else {
             "  (deleted at the end)"
         };
         lines.push(format!("  Data    {}{fate}", directory.display()));
+
         let servers = joined(self.nodes.iter().map(|node| &node.kafka));
         lines.extend([
             String::new(),
             "Clients connect with:".to_owned(),
             format!("  --bootstrap-server {servers}"),
         ]);
+
         if let Some(node) = self.nodes.last() {
             lines.extend([
                 String::new(),
@@ -267,6 +273,7 @@ impl Cluster {
                 format!("  {}", node.start_command()),
             ]);
         }
+
         lines.extend([
             String::new(),
             "Press Ctrl-C to stop the cluster.\n".to_owned(),
@@ -282,15 +289,18 @@ fn start(node: &Node, events: UnboundedSender<(i32, Event)>) -> io::Result<u32> 
         .arg("server")
         .arg(node.settings())
         .arg("--stop-with-stdin");
+
     // A server prefers these to its file.
     for (name, _) in env::vars_os().filter(|(name, _)| is_for_server(&name.to_string_lossy())) {
         command.env_remove(name);
     }
+
     let log = File::create(node.directory.join(LOG_FILE))?;
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(log);
+
     // A terminal sends Ctrl-C to a whole process group. This command tells the nodes itself.
     let mut child = process::in_own_group(&mut command).spawn()?;
     let pid = child.id();

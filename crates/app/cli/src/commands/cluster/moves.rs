@@ -217,6 +217,7 @@ impl MoveArguments {
             }
             _ => true,
         };
+
         if !is_approved {
             note!("nothing was changed; use --execute to carry the plan out");
         }
@@ -296,6 +297,7 @@ pub(super) async fn decommission(arguments: Decommission) -> Result<(), Failure>
     if cancel {
         return moving.cancel(&brokers).await;
     }
+
     let mut options = moving.options();
     options.allow_fewer_racks = allow_fewer_racks;
     let proposal = moving
@@ -314,6 +316,7 @@ pub(super) async fn decommission(arguments: Decommission) -> Result<(), Failure>
     if !moving.is_approved(Some(format!("Empty and remove {noun} {names}?")))? {
         return Ok(());
     }
+
     let endings: Vec<String> = brokers
         .iter()
         .map(|id| after_removal(&proposal, *id))
@@ -348,6 +351,7 @@ pub(super) async fn maintenance(arguments: Maintenance) -> Result<(), Failure> {
         output,
         cluster,
     } = arguments;
+
     let mut options = Options::default();
     options.timeout = timeout;
     let admin = Admin::new(&cluster.connect().await?);
@@ -360,6 +364,7 @@ pub(super) async fn maintenance(arguments: Maintenance) -> Result<(), Failure> {
         .await
         .map_err(failure)?;
     output::describe(output.format, &PlanDocument::of(&proposal, None))?;
+
     match (dry_run, end) {
         (true, true) => note!("nothing was changed"),
         (true, false) => {
@@ -393,6 +398,7 @@ async fn execute(proposal: Proposal) -> Result<Progress, Failure> {
         )),
         _ => {}
     };
+
     let ended = tokio::select! {
         result = Box::pin(proposal.execute(&mut listener)) => Ok(result),
         exit = interrupt.wait() => Err(exit),
@@ -529,6 +535,7 @@ mod tests {
                 "{text}"
             );
         }
+
         for (text, expected) in [
             ("0", "zero"),
             ("0.1", "zero"),

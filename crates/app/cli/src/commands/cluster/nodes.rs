@@ -67,6 +67,7 @@ impl Node {
             config::read_properties(&bytes).map_err(|error| wrong(error.to_string()))?;
         let config =
             ServerConfig::from_properties(properties).map_err(|error| wrong(error.to_string()))?;
+
         if !config.log_dirs().contains(&node.directory) {
             return Err(wrong(format!(
                 "`log.dirs` does not name {}",
@@ -74,11 +75,13 @@ impl Node {
             ))
             .next_step("correct the files of all nodes if the directory was moved"));
         }
+
         let mut listeners = config.advertised_listeners.iter();
         let Some(kafka) = listeners.find(|listener| !config.is_controller_listener(&listener.name))
         else {
             return Err(wrong("`listeners` has no address for clients".to_owned()));
         };
+
         node.kafka = format!("{}:{}", kafka.host, kafka.port);
         Ok(node)
     }
@@ -112,6 +115,7 @@ pub(super) fn open(directory: &Path, count: Option<i32>) -> Result<Vec<Node>, Fa
         .map(|id| Node::read(id, node_dir(id)))
         .collect::<Result<Vec<_>, _>>()?;
     let wrong = |what: &str| Failure::new(Exit::Usage, format!("{} {what}", directory.display()));
+
     if nodes.is_empty() {
         let mut entries =
             fs::read_dir(directory).map_err(|error| wrong(&format!("cannot be read: {error}")))?;
@@ -123,6 +127,7 @@ pub(super) fn open(directory: &Path, count: Option<i32>) -> Result<Vec<Node>, Fa
         }
         return create(directory, count.unwrap_or(DEFAULT_NODE_COUNT));
     }
+
     if let Some(count) = count.filter(|count| usize::try_from(*count) != Ok(nodes.len())) {
         return Err(wrong(&format!(
             "has a cluster with -n {}, not {count}",
@@ -130,6 +135,7 @@ pub(super) fn open(directory: &Path, count: Option<i32>) -> Result<Vec<Node>, Fa
         ))
         .next_step("leave -n out, or choose another directory with --data-dir"));
     }
+
     if let Some((id, pid)) = nodes.iter().find_map(|node| Some((node.id, node.owner()?))) {
         return Err(
             wrong(&format!("is in use: node {id} runs as process {pid}")).next_step(format!(
@@ -149,6 +155,7 @@ fn create(directory: &Path, count: i32) -> Result<Vec<Node>, Failure> {
     let voters = joined(voters);
     let cluster_id = TopicId(uuid::Uuid::new_v4()).to_string();
     let mut nodes = Vec::new();
+
     for ((id, kafka), controller) in (1..).zip(&kafka_ports).zip(&controller_ports) {
         let directory = directory.join(format!("node-{id}"));
         let log_dirs = dev::setting_of(&directory)?.to_owned();
@@ -156,6 +163,7 @@ fn create(directory: &Path, count: i32) -> Result<Vec<Node>, Failure> {
         let manager =
             LogManager::open(StorageOptions::new(vec![directory.clone()])).map_err(unusable)?;
         manager.format(&cluster_id, NodeId(id)).map_err(unusable)?;
+
         let listeners =
             format!("PLAINTEXT://127.0.0.1:{kafka},CONTROLLER://127.0.0.1:{controller}");
         let settings = settings(id, count, [listeners, voters.clone(), log_dirs]);
@@ -168,6 +176,7 @@ fn create(directory: &Path, count: i32) -> Result<Vec<Node>, Failure> {
             settings,
         ));
     }
+
     // The first node comes last: with its settings, the directory counts as a cluster.
     for (node, settings) in nodes.iter().rev() {
         let path = node.settings();
@@ -223,6 +232,7 @@ fn free_ports(first: u16, count: i32) -> Result<Vec<u16>, Failure> {
         .filter(is_free)
         .take(count)
         .collect();
+
     if free.len() < count {
         let last = first + MAX_PORT_ATTEMPTS - 1;
         return Err(Failure::new(
@@ -275,6 +285,7 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert_eq!((all(&new), new.len()), (all(&again), 3));
+
         let refused = open(&path, Some(5)).unwrap_err().line();
         assert!(
             refused.contains("has a cluster with -n 3, not 5"),

@@ -44,6 +44,7 @@ impl Api {
         if let Some(body) = body {
             request = request.json(body.to_string());
         }
+
         let response = request.send_blocking().map_err(|error| {
             let step =
                 "start one with `mainstem connect run` or `mainstem dev`, or choose another with --url";
@@ -55,6 +56,7 @@ impl Api {
         } else {
             serde_json::from_slice(body)
         };
+
         if response.status.is_success() {
             return json.map_err(|_| {
                 Failure::new(
@@ -64,6 +66,7 @@ impl Api {
                 .next_step("choose another address with --url")
             });
         }
+
         let status = response.status.as_u16();
         let exit = match status {
             400 | 415 => Exit::Usage,

@@ -86,6 +86,7 @@ async fn replay(arguments: Replay) -> Result<(), Failure> {
         dry_run: arguments.dry_run,
     };
     options.check()?;
+
     let mut config = producer::Config::default();
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     let replay = dead_letters::Replay::prepare(&cluster, config, options).await?;
@@ -102,6 +103,7 @@ async fn replay(arguments: Replay) -> Result<(), Failure> {
     if report.skipped > 0 {
         output::say(&format!("passed over {} of {queue}", report.skipped))?;
     }
+
     result?;
     if report == Report::default() {
         output::say(&format!("{queue} has no new records"))?;

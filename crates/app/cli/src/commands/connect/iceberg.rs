@@ -79,6 +79,7 @@ fn config(arguments: &Arguments) -> Value {
         format,
         ..
     } = arguments;
+
     let table = table
         .clone()
         .unwrap_or_else(|| format!("kafka.{}", topic.replace(['.', '-'], "_")));
@@ -98,6 +99,7 @@ fn config(arguments: &Arguments) -> Value {
     if *upsert && arguments.key_column.is_none() {
         format.configure("key.converter", &mut config);
     }
+
     let optional = [
         ("iceberg.catalog.warehouse", &arguments.warehouse),
         ("iceberg.catalog.uri", &arguments.catalog),
@@ -107,6 +109,7 @@ fn config(arguments: &Arguments) -> Value {
             &arguments.partition_by,
         ),
     ];
+
     let given = optional
         .into_iter()
         .filter_map(|(key, value)| Some((key, value.as_ref()?)));

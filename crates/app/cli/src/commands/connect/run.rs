@@ -45,6 +45,7 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     settings.extend(arguments.overrides);
     roles::warn_of_variables("CONNECT_");
+
     if arguments.in_group && !settings.contains_key("group.id") {
         return Err(Failure::new(
             Exit::Usage,
@@ -52,6 +53,7 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         )
         .next_step("add it to the file, or start a worker by itself with connect-standalone"));
     }
+
     if settings.contains_key("group.id") && !files.is_empty() {
         return Err(Failure::new(
             Exit::Usage,
@@ -59,11 +61,13 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         )
         .next_step("create them with `mainstem connect create`"));
     }
+
     let mut connectors = Vec::new();
     for file in &files {
         let (name, config) = read_connector(file)?;
         connectors.push((name, to_strings(config)?));
     }
+
     let settings = node::connect::Settings::review(settings)?;
     roles::warn(settings.notices());
     roles::start_logging(None)?;
@@ -103,6 +107,7 @@ fn read(path: &PathBuf) -> Result<Content, Failure> {
         )
     };
     let bytes = fs::read(path).map_err(|error| failed(&error))?;
+
     // Editors on Windows put a byte-order mark in front.
     let text = bytes
         .strip_prefix(b"\xef\xbb\xbf")
@@ -113,6 +118,7 @@ fn read(path: &PathBuf) -> Result<Content, Failure> {
             .map(Content::Json)
             .map_err(|error| failed(&error));
     }
+
     if let Some(line) = before_json(text) {
         return Err(failed(&format!("JSON has no comments; remove `{line}`")));
     }
@@ -177,6 +183,7 @@ pub(super) fn read_connector(path: &PathBuf) -> Result<(String, Map<String, Valu
             ));
         }
     };
+
     let name = settings
         .get("name")
         .and_then(Value::as_str)
@@ -256,6 +263,7 @@ mod tests {
             let error = read_connector(&path).unwrap_err().line();
             assert!(error.contains(expected), "{error}");
         }
+
         fs::write(&path, "# a comment\nname=a").unwrap();
         assert_eq!(read_connector(&path).unwrap().0, "a");
     }

@@ -57,6 +57,7 @@ impl ConsumeLoop<'_> {
     ) -> Result<Termination, Failure> {
         /// Timeout of one poll. Then the next wait begins.
         const LONG: Duration = Duration::from_secs(1);
+
         /// Time between two checks whether a group has read everything.
         const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);
         let to_end = self.group.as_ref().is_some_and(|group| group.to_end);
@@ -64,12 +65,14 @@ impl ConsumeLoop<'_> {
         let mut output = Output::default();
         let mut damage = Damage::default();
         self.renderer.heading(&mut output.buffer);
+
         let mut is_flushed = false;
         let mut ended = Termination::Done;
         let mut given_up = None;
         let mut reader = Reader::watch();
         let mut watch = OutageDetector::start(self.cluster, self.limit);
         let mut reading = outage::Progress::new(self.limit, to_end);
+
         while output.number < self.max_records && !consumer.is_finished() {
             // Flushes the output before it waits for more records.
             let poll_timeout = if is_flushed { idle } else { Duration::ZERO };
@@ -94,6 +97,7 @@ impl ConsumeLoop<'_> {
                     continue;
                 }
             };
+
             let batch = match polled {
                 Ok(Some(batch)) => batch,
                 Ok(None) => {
@@ -117,6 +121,7 @@ impl ConsumeLoop<'_> {
                 }
             };
             is_flushed = false;
+
             let stop = self.stops.of(&batch.at);
             match output.take(&mut self, &batch, stop) {
                 None => {}
@@ -128,6 +133,7 @@ impl ConsumeLoop<'_> {
                     break;
                 }
             }
+
             if batch.batch().next_offset().0 >= stop {
                 consumer.unassign(&batch.at);
             }
@@ -144,10 +150,12 @@ impl ConsumeLoop<'_> {
             } else if output.buffer.len() >= CHUNK {
                 output.write_to(out)?;
             }
+
             self.progress.records = output.number;
             self.progress.bytes += batch.batch().bytes().len() as u64;
             self.progress.show();
         }
+
         output.write_to(out)?;
         out.flush()?;
         self.progress.records = output.number;
@@ -160,6 +168,7 @@ impl ConsumeLoop<'_> {
         } else {
             self.progress.finish("read");
         }
+
         self.search.iter().for_each(|search| search.warn());
         let damaged = damage
             .given_up
@@ -232,6 +241,7 @@ impl Output {
             max_records,
             ..
         } = parameters;
+
         let mut next = None;
         let mut failure = None;
         for record in batch.records() {
@@ -242,6 +252,7 @@ impl Output {
                     break;
                 }
             };
+
             if record.offset.0 >= stop || self.number >= *max_records {
                 break;
             }
@@ -259,6 +270,7 @@ impl Output {
                     break;
                 }
             }
+
             let mut decoded = [None, None];
             if let Some(decoder) = decoder
                 .as_mut()
@@ -273,6 +285,7 @@ impl Output {
                     }
                 }
             }
+
             self.number += 1;
             next = Some(record.offset.0 + 1);
             let found = RecordView {
@@ -286,6 +299,7 @@ impl Output {
             };
             renderer.write(&mut self.buffer, &found);
         }
+
         if let Some(next) = next {
             match self.next.get_mut(&batch.at) {
                 Some(known) => *known = next,
@@ -322,6 +336,7 @@ impl Output {
             .map(|(at, next)| format!("{next} in {at}"));
         let next = next.collect::<Vec<_>>().join(", ");
         let read = format!("stopped after {}", counted(self.number, "record"));
+
         match self.next.len() {
             0 => read,
             1 => format!("{read}; the next offset is {next}"),
@@ -354,6 +369,7 @@ impl Damage {
         else {
             return None;
         };
+
         let is_known = self
             .last
             .as_ref()
@@ -362,6 +378,7 @@ impl Damage {
             self.last = Some((partition, offset));
             return None;
         }
+
         self.given_up = Some(format!(
             "{partition} cannot be read from offset {offset} on"
         ));
@@ -382,6 +399,7 @@ mod tests {
             reason: String::new(),
         };
         let mut damage = Damage::default();
+
         for (partition, offset, expected) in [
             ("a-b-0", 5, None),
             ("a-b-0", 7, None),
@@ -394,6 +412,7 @@ mod tests {
                 "{partition} {offset}"
             );
         }
+
         assert_eq!(
             damage.given_up.as_deref(),
             Some("a-b-1 cannot be read from offset 7 on")
@@ -423,6 +442,7 @@ mod tests {
             };
             assert_eq!(output.summary(), expected);
         }
+
         assert!(
             Output {
                 next: next(10),

@@ -119,6 +119,7 @@ impl Decoder {
         } else {
             settings.set_default("http.read.timeout.ms", "10000");
         }
+
         let (fetched, topics) = Default::default();
         Self {
             settings,
@@ -163,6 +164,7 @@ impl Decoder {
         let Some(bytes) = bytes.filter(|_| self.wants(part)) else {
             return Ok(None);
         };
+
         let header = record
             .headers
             .filter(|header| header.key == name.as_bytes())
@@ -190,16 +192,19 @@ impl Decoder {
             self.topics
                 .insert(candidate.topic.to_owned(), Default::default());
         }
+
         let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < RETRY_INTERVAL);
         if self.fetched.contains(&candidate.id) {
             return self
                 .convert(candidate)
                 .or_else(|failure| self.fail(candidate, failure));
         }
+
         let findings = findings(&mut self.topics, candidate);
         if !is_recent(findings.missed_at) {
             findings.misses.clear();
         }
+
         let max_misses = if candidate.is_likely() {
             50 * MAX_MISSES
         } else {
@@ -208,10 +213,12 @@ impl Decoder {
         if findings.misses.contains(&candidate.id) || findings.misses.len() >= max_misses {
             return Ok(None);
         }
+
         // In strict mode, only a failure for unlikely bytes gets here, and it must not hide one for likely bytes.
         if is_recent(self.failed_at) && !(self.is_strict && candidate.has_likely_id()) {
             return self.stay_raw(candidate, "the schema registry cannot be asked");
         }
+
         self.connect()
             .and_then(|()| self.convert(candidate))
             .or_else(|failure| self.fail(candidate, failure))
@@ -229,6 +236,7 @@ impl Decoder {
                     .next_step("name one with --registry URL")
                 })?,
             };
+
             let api = self.settings.open(&url)?;
             let decoder = RecordDecoder::new(api.client.clone());
             self.registry = Some((
@@ -257,6 +265,7 @@ impl Decoder {
                 if !candidate.may_be_long() {
                     findings.own_ids.insert(id, true);
                 }
+
                 if *findings
                     .own_ids
                     .entry(id)
@@ -317,6 +326,7 @@ impl Decoder {
         } else {
             candidate.is_likely()
         };
+
         if is_notable && !std::mem::replace(&mut findings.is_warned, true) {
             let Candidate {
                 topic, offset, id, ..

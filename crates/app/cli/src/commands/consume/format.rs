@@ -382,6 +382,7 @@ impl FromStr for Template {
                 }
                 Token::Verb(verb, modifier) => (verb, modifier),
             };
+
             let number = |field| Ok::<_, String>(Piece::Number(field, Notation::parse(modifier)?));
             let text = |field| Ok::<_, String>(Piece::Text(field, Encoding::parse(modifier)?));
             pieces.push(match verb {
@@ -440,6 +441,7 @@ fn time(modifier: &str) -> Result<Piece, String> {
             "`{{{modifier}}}` has no format in brackets; write `{{strftime[%Y-%m-%d %H:%M:%S]}}`"
         ));
     }
+
     strtime::format(inner, Timestamp::UNIX_EPOCH).map_err(|error| format!("`{inner}`: {error}"))?;
     Ok(Piece::Time(inner.to_owned()))
 }
@@ -489,6 +491,7 @@ mod tests {
                 value: None,
             },
         ];
+
         let mut builder = BatchBuilder::new(Compression::None);
         let record = NewRecord {
             timestamp: 1_700_000_000_123,
@@ -497,6 +500,7 @@ mod tests {
             headers: &headers,
         };
         builder.append(&record).unwrap();
+
         let batch = RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
         let record = records.iter().next().unwrap().unwrap();
@@ -509,6 +513,7 @@ mod tests {
             number: 9,
             decoded: [None; 2],
         };
+
         let mut out = Vec::new();
         format.parse::<Template>().unwrap().write(&mut out, &found);
         out

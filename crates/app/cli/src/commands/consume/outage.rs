@@ -171,6 +171,7 @@ impl Progress {
             positions.values().map(|position| position.offset).sum(),
             assigned.len(),
         );
+
         // A member that still joins waits for the others, which may take longer.
         let is_member = || {
             consumer
@@ -185,6 +186,7 @@ impl Progress {
                 .find(|at| consumer.current_lag(at) != Some(0))
                 .map(Missing::Records)
         };
+
         if missing.is_none() || self.position != position {
             self.waited = Duration::ZERO;
         }
@@ -206,6 +208,7 @@ pub(super) async fn explain(cluster: &Cluster, missing: &Missing, limit: Duratio
         );
         return Failure::new(Exit::Timeout, what).next_step("`mainstem group describe` shows them");
     };
+
     let metadata = cluster.metadata();
     let partition = metadata
         .topics
@@ -221,6 +224,7 @@ pub(super) async fn explain(cluster: &Cluster, missing: &Missing, limit: Duratio
             "start the brokers that have its replicas",
         ),
     };
+
     let what = format!("{at} sent no records for {seconds} s; {reason}");
     Failure::new(Exit::Timeout, what).next_step(next_step)
 }
@@ -237,6 +241,7 @@ mod tests {
             ..Outage::default()
         };
         let mut all = Vec::new();
+
         for (second, has_response) in probes {
             let now = start + Duration::from_secs(*second);
             let error = (!has_response).then(|| Error::Disconnected {

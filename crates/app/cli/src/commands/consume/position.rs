@@ -127,12 +127,14 @@ impl FromStr for Span {
                 until: None,
             });
         }
+
         if let Some(digits) = text.strip_prefix("e@") {
             return Ok(Self {
                 from: None,
                 until: Some(ms(digits)?),
             });
         }
+
         if let Some(times) = text.strip_prefix('@') {
             return times_of(times);
         }
@@ -182,6 +184,7 @@ fn times_of(text: &str) -> Result<Span, String> {
     if whole.is_ok() {
         return whole;
     }
+
     for (at, _) in text.match_indices(':') {
         let from = &text[..at];
         let until = &text[at + 1..];
@@ -193,6 +196,7 @@ fn times_of(text: &str) -> Result<Span, String> {
         let Ok(from_ms) = from_ms.transpose() else {
             continue;
         };
+
         let until = match (until, from_ms) {
             ("", None) => continue,
             ("", Some(_)) => None,
@@ -288,6 +292,7 @@ mod tests {
             let ago = Timestamp::now().as_millisecond() - ms;
             assert!((3_600_000..3_660_000).contains(&ago), "{text}: {ago}");
         }
+
         let Ok(Span {
             from: Some(Time(from)),
             until: Some(Time(until)),

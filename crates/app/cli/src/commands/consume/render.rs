@@ -119,6 +119,7 @@ fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
         out.extend_from_slice(time.as_bytes());
         out.push(b'"');
     }
+
     json_bytes(out, b",\"key", record.key);
     json_bytes(out, b",\"value", record.value);
     for (name, decoded) in ["key", "value"].into_iter().zip(found.decoded) {
@@ -133,6 +134,7 @@ fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
             );
         }
     }
+
     out.extend_from_slice(b",\"headers\":[");
     for (nth, header) in record.headers.enumerate() {
         out.extend_from_slice(if nth == 0 {
@@ -195,6 +197,7 @@ mod tests {
             headers: &[],
         };
         builder.append(&record).unwrap();
+
         let batch = RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
         let record = records.iter().next().unwrap().unwrap();
@@ -207,6 +210,7 @@ mod tests {
             number: 1,
             decoded: [None; 2],
         };
+
         let mut out = Vec::new();
         renderer.write(&mut out, &found);
         out
@@ -265,6 +269,7 @@ mod tests {
         assert_eq!(row.trim_end().lines().count(), 1);
         assert!(row.ends_with("a\\nb\\tü\n"), "{row}");
         assert!(row.contains("2023-11-14T22:13:20.123Z"), "{row}");
+
         let several = Renderer::Table {
             topic_width: Some(5),
         };

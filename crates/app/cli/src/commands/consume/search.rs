@@ -59,6 +59,7 @@ impl Search {
             }
             return Ok(false);
         }
+
         self.has_found_key = true;
         let value = self.field(&at.topic, record, Part::Value)?;
         let subject = Subject {

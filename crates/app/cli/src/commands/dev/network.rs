@@ -52,6 +52,7 @@ impl FromStr for AdvertisedAddress {
         if address.is_empty() || !is_usable || port == Some(0) {
             return Err(invalid());
         }
+
         Ok(Self {
             host: host.to_owned(),
             port,
@@ -78,6 +79,7 @@ impl Network<'_> {
             socket(kafka_port),
             self.first_address(kafka_port),
         )];
+
         for AdvertisedAddress { host, port } in self.advertised.iter().skip(1) {
             let is_new = |port: &u16| {
                 listeners
@@ -90,12 +92,14 @@ impl Network<'_> {
                     Failure::new(Exit::Usage, what).next_step(format!("write it as {host}:19092"))
                 );
             };
+
             listeners.push((
                 format!("PLAINTEXT_{port}"),
                 socket(port),
                 format!("{host}:{port}"),
             ));
         }
+
         let mut settings = vec![("mainstem.admin.listener", socket(admin_port).to_string())];
         // The first listener serves this process too, unless it leads somewhere else.
         if listeners[0].2 != local(socket(kafka_port)).to_string() {
@@ -103,6 +107,7 @@ impl Network<'_> {
             listeners.push((INTERNAL.to_owned(), socket, socket.to_string()));
             settings.push(("inter.broker.listener.name", INTERNAL.to_owned()));
         }
+
         let all = || listeners.iter();
         settings.push((
             "listeners",
@@ -120,6 +125,7 @@ impl Network<'_> {
                 ),
             ]);
         }
+
         Ok(settings
             .into_iter()
             .map(|(key, value)| (key.to_owned(), value))
@@ -227,6 +233,7 @@ impl Network<'_> {
             )
             .next_step(format!("choose another port with {option}")));
         };
+
         if free != default {
             note!(
                 "port {default} is in use, so the broker uses port {free}; {option} chooses another"
@@ -298,6 +305,7 @@ mod tests {
         ] {
             assert_eq!(listeners(listen, advertised).as_deref(), Some(expected));
         }
+
         for advertised in [
             &["0.0.0.0"][..],
             &[""],

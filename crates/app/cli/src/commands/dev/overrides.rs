@@ -32,6 +32,7 @@ impl Overrides {
                     "use --listen, --advertise and its options for ports and the data directory, or run the role by itself, as with `mainstem server`",
                 ));
             }
+
             let (role, key) = match key.strip_prefix("connect.") {
                 Some(key) => (&mut all.connect, key),
                 None if key.starts_with("mainstem.wasm.") => {
@@ -89,6 +90,7 @@ mod tests {
                 ["ksql.service.id"]
             ]
         );
+
         let shared = split(&["mainstem.wasm.fuel"]).unwrap();
         assert_eq!((shared.connect.len(), shared.sql.len()), (1, 1));
         for key in [

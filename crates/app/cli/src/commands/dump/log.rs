@@ -177,6 +177,7 @@ impl Segment {
                 io::ErrorKind::UnexpectedEof => "the file ends in the header of a batch".to_owned(),
                 _ => plain(error),
             })?;
+
         let header = BatchHeader::read(&bytes).map_err(|error| terminal::with_causes(&error))?;
         let size = header.size_in_bytes();
         if size as u64 > self.length - self.position {
@@ -184,6 +185,7 @@ impl Segment {
                 "a batch of {size} bytes goes beyond the end of the file"
             ));
         }
+
         bytes.resize(size, 0);
         self.file
             .read_exact(&mut bytes[HEADER_LEN..])
@@ -302,6 +304,7 @@ pub(super) fn records(path: &Path, format: Format, damage: &mut Damage) -> Resul
             );
             None
         });
+
         let headers = record
             .headers
             .map(|header| (header.key_text().into_owned(), header.value.map(shown)));
@@ -350,6 +353,7 @@ fn decode(
             value: json!({ "coordinatorEpoch": marker.coordinator_epoch }),
         }));
     }
+
     let Some((decoder, key)) = decoder.zip(record.key) else {
         return Ok(None);
     };
@@ -442,6 +446,7 @@ fn each_record(
                 continue;
             }
         };
+
         if batch.verify_crc().is_err() {
             damage.found(path, position, WRONG_CRC);
         }
@@ -452,6 +457,7 @@ fn each_record(
                 continue;
             }
         };
+
         for record in records.iter() {
             match record {
                 Ok(record) => take(&batch, record)?,

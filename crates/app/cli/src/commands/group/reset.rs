@@ -119,6 +119,7 @@ pub(super) async fn run(arguments: Reset) -> Result<(), Failure> {
     let admin = arguments.cluster.connect_to_change().await?;
     let plan = Plan::new(&admin, &arguments.group, &arguments.topics, &target).await?;
     output::list(arguments.output.format, plan.offsets())?;
+
     let scope = format!(
         "{} of group `{}`",
         counted(plan.offsets().len() as u64, "partition"),
@@ -131,10 +132,12 @@ pub(super) async fn run(arguments: Reset) -> Result<(), Failure> {
         );
         return Ok(());
     }
+
     if !arguments.execute && (arguments.dry_run || !is_confirmed(&format!("Reset {scope}?"))) {
         note!("nothing was changed; use --execute to change the offsets");
         return Ok(());
     }
+
     plan.execute(&admin).await?;
     note!("reset {scope}");
     Ok(())

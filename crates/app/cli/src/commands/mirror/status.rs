@@ -41,6 +41,7 @@ pub(super) async fn check_start(flows: &[Settings], is_strict: bool) -> Result<(
             };
             note!("{level}: {}", line(finding));
         }
+
         let is_fatal = |it: &&Finding| is_strict || it.is_fatal;
         if let Some(conflict) = findings
             .iter()
@@ -76,6 +77,7 @@ pub(super) async fn show(flows: &[Settings], format: Format) -> Result<(), Failu
             });
         }
     }
+
     output::list(format, &rows)?;
     let next_step = if open.contains(&Severity::Conflict) {
         "resolve the conflicts"

@@ -103,6 +103,7 @@ fn find(api: &Api, argument: &str, subject: &str) -> Result<(i32, ParsedSchema),
         );
         return Err(failure.next_step("put values before --schema, or write --schema latest"));
     }
+
     let has_extension = path
         .extension()
         .is_some_and(|it| ["avsc", "json", "proto"].iter().any(|known| it == *known));
@@ -154,10 +155,12 @@ impl Encoders {
             else {
                 continue;
             };
+
             let json =
                 str::from_utf8(json).map_err(|_| format!("the {part} is not JSON in UTF-8"))?;
             let mut encoded = Vec::with_capacity(json.len());
             SchemaId::Id(*id).write(&mut encoded);
+
             let result = schema.from_json(
                 json.trim_start_matches('\u{feff}'),
                 message.as_deref(),
@@ -165,6 +168,7 @@ impl Encoders {
             );
             result.map_err(|error| format!("the {part} does not fit the schema {id}: {error}"))?;
             *bytes = Some(encoded.into());
+
             // Readers would prefer the id that a copied record has in its header.
             record
                 .headers

@@ -142,6 +142,7 @@ pub(super) fn parse(line: &[u8], have_schemas: [bool; 2]) -> Result<ParsedRecord
             ));
         }
     }
+
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error))?;
     if line.value.is_none()
         && line.value_base64.is_none()
@@ -151,6 +152,7 @@ pub(super) fn parse(line: &[u8], have_schemas: [bool; 2]) -> Result<ParsedRecord
             "it has no `value`; write `\"value\":null` for a tombstone; {SEND_LINE}"
         ));
     }
+
     let key = if have_schemas[0] {
         json_text("key", line.key_decoded, line.key, line.key_base64)
     } else {
@@ -254,6 +256,7 @@ fn headers<'a>(raw: &'a str) -> Result<Vec<ParsedHeader<'a>>, String> {
         };
         return fields.into_iter().map(header).collect();
     }
+
     let items: Vec<&'a RawValue> = serde_json::from_str(raw).map_err(wrong)?;
     if items
         .first()
@@ -267,6 +270,7 @@ fn headers<'a>(raw: &'a str) -> Result<Vec<ParsedHeader<'a>>, String> {
         };
         return items.iter().map(header).collect();
     }
+
     // kcat's form: a name, its value, the next name.
     let header = |pair: &[&'a RawValue]| match pair {
         [key, value] => {
@@ -295,6 +299,7 @@ fn explain(error: &serde_json::Error) -> String {
                 one line"
             .to_owned();
     }
+
     let text = error.to_string();
     let (what, _) = text.rsplit_once(" at line ").unwrap_or((&text, ""));
     if let Some((field, _)) = what
@@ -305,6 +310,7 @@ fn explain(error: &serde_json::Error) -> String {
             "unknown field `{field}`: a record can have `value`, `key`, `headers`, `timestamp` and `partition`; {SEND_LINE}"
         );
     }
+
     let what = match what {
         "expected value" | "expected ident" => "expected a value",
         "trailing characters" => "there is more text after the object",

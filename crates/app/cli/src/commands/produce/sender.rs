@@ -131,6 +131,7 @@ impl<'a> RecordSender<'a> {
             self.records(values).await?;
             return self.handed_over(0).await;
         }
+
         match &self.arguments.format {
             Some(template) => self.formatted(template).await,
             None => self.lines().await,
@@ -149,6 +150,7 @@ impl<'a> RecordSender<'a> {
                     .read_to_end(&mut content)
                     .map(|_| content)
             });
+
             let content = content.await.map_err(|error| unreadable(path, &error))?;
             let record = self
                 .arguments
@@ -161,6 +163,7 @@ impl<'a> RecordSender<'a> {
                 let unread = length.map(|length| length.saturating_sub(content.len() as u64));
                 return Err(self.too_large(&record, &path.display().to_string(), unread));
             }
+
             if self.encoders.are_used() {
                 self.line += 1;
                 self.parsed(
@@ -190,6 +193,7 @@ impl<'a> RecordSender<'a> {
         let has_lines = delimiter == b"\n" && !self.arguments.json && self.encoders.value.is_none();
         let mut ends = LineEnds::default();
         let mut is_first = true;
+
         loop {
             ready(&input.source).await.map_err(|error| broken(&error))?;
             let chunk = match input
@@ -219,6 +223,7 @@ impl<'a> RecordSender<'a> {
                     return Ok(());
                 }
             };
+
             let mark = if mem::take(&mut is_first) {
                 mark_length(chunk)
             } else {
@@ -227,6 +232,7 @@ impl<'a> RecordSender<'a> {
             if has_lines {
                 ends.add_lines(chunk);
             }
+
             self.records(splitter.split(&chunk[mark..])).await?;
             self.handed_over(chunk.len()).await?;
             used = chunk.len();
@@ -260,6 +266,7 @@ impl<'a> RecordSender<'a> {
                     }
                 }
             }
+
             self.handed_over(used).await?;
             if !grew {
                 if template.is_text() {
@@ -307,6 +314,7 @@ impl<'a> RecordSender<'a> {
             }
             return Ok(());
         }
+
         if self.encoders.are_used() {
             let skips_blanks = self.encoders.value.is_some() && !self.arguments.tombstone;
             for record in records {
@@ -326,6 +334,7 @@ impl<'a> RecordSender<'a> {
             }
             return Ok(());
         }
+
         let mut records = records.map(|record| {
             let (key, value) = match &self.key_delimiter {
                 Some(delimiter) => split_key(record, delimiter),
@@ -334,6 +343,7 @@ impl<'a> RecordSender<'a> {
             self.arguments
                 .record(key.or(self.key), value, &self.headers, now)
         });
+
         let mut some = Vec::with_capacity(RECORDS_PER_SEND);
         loop {
             some.clear();
@@ -341,6 +351,7 @@ impl<'a> RecordSender<'a> {
             if some.is_empty() {
                 return Ok(());
             }
+
             let mut too_large = None;
             for (nth, record) in some.iter().enumerate() {
                 if batch_size(record) > self.limits.max_unchecked_size
@@ -350,6 +361,7 @@ impl<'a> RecordSender<'a> {
                     break;
                 }
             }
+
             let mut rest = &some[..too_large.unwrap_or(some.len())];
             // `failure` and `flush` report the results of all records together.
             loop {
@@ -364,6 +376,7 @@ impl<'a> RecordSender<'a> {
                 self.progress.records += 1;
                 rest = others;
             }
+
             if let Some(nth) = too_large {
                 let number = self.progress.records + 1;
                 return Err(self.too_large(&some[nth], &format!("record {number}"), Some(0)));
@@ -388,6 +401,7 @@ impl<'a> RecordSender<'a> {
                 ..
             },
         ) = (batch_size(record), &self.limits);
+
         let is_above_topic = read > *max_message_bytes;
         let is_above_request = self.limits.is_above_request(read);
         let size = match unread {
@@ -411,6 +425,7 @@ impl<'a> RecordSender<'a> {
                 "raise the setting, or compress the records with -z".to_owned(),
             ),
         };
+
         let what = format!("{which} has {size} bytes; {limits}");
         Failure::new(Exit::Usage, what).next_step(step).into()
     }
@@ -466,12 +481,14 @@ impl<'a> RecordSender<'a> {
                 ),
             )
         })?;
+
         if let Some(partition) = parsed
             .partition
             .filter(|_| self.arguments.partition.is_none())
         {
             self.check_partition(partition).await?;
         }
+
         let headers: Vec<Header<'_>> = self
             .headers
             .iter()
@@ -486,6 +503,7 @@ impl<'a> RecordSender<'a> {
             value: parsed.value.as_deref(),
             headers: &headers,
         };
+
         if self.limits.are_exceeded(&record).await {
             return Err(self.too_large(
                 &record,
@@ -493,6 +511,7 @@ impl<'a> RecordSender<'a> {
                 Some(0),
             ));
         }
+
         self.unused_schemas
             .check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
         drop(self.producer.send(record).await?);
@@ -507,6 +526,7 @@ impl<'a> RecordSender<'a> {
         if is_known(self.partitions) {
             return Ok(());
         }
+
         let cluster = self.limits.cluster;
         let topic = &self.arguments.topic;
         self.partitions = cluster
@@ -514,6 +534,7 @@ impl<'a> RecordSender<'a> {
             .await?
             .partitions
             .len();
+
         if !is_known(self.partitions) {
             // Partitions may have been added since.
             self.partitions = cluster
@@ -522,6 +543,7 @@ impl<'a> RecordSender<'a> {
                 .partitions
                 .len();
         }
+
         if is_known(self.partitions) {
             return Ok(());
         }

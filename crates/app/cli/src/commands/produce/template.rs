@@ -64,6 +64,7 @@ impl FromStr for Template {
             }
             after_text = is_open;
         }
+
         if !pieces.iter().any(|piece| matches!(piece, Piece::Text(..))) {
             return Err("the format has neither %k nor %v, so it reads no record".to_owned());
         }
@@ -84,6 +85,7 @@ fn pieces(format: &str, in_header: bool) -> Result<Vec<Piece>, String> {
             }
             Token::Verb(verb, modifier) => (verb, modifier),
         };
+
         let number =
             |number| Notation::parse(modifier).map(|notation| Piece::Number(number, notation));
         pieces.push(match verb {
@@ -211,6 +213,7 @@ impl<'a> Cursor<'a> {
             self.at += expected.len();
             return Ok(());
         }
+
         // The last record may lack the text after it.
         if rest.is_empty() && self.is_last && self.at > 0 {
             return Ok(());
@@ -218,6 +221,7 @@ impl<'a> Cursor<'a> {
         if expected.starts_with(rest) {
             return Err(self.incomplete());
         }
+
         let found = rest[..rest.len().min(expected.len())].escape_ascii();
         Err(ParseError::Invalid(format!(
             "expected `{}`, found `{found}`",
@@ -257,6 +261,7 @@ impl<'a> Cursor<'a> {
                 )?
             }
         };
+
         if encoding == Encoding::Raw {
             return Ok(Some(Cow::Borrowed(bytes)));
         }
@@ -278,6 +283,7 @@ impl<'a> Cursor<'a> {
                 .iter()
                 .fold(0, |number, byte| number << 8 | i64::from(*byte)),
         };
+
         match notation {
             Notation::Big(length) => self.take(length).map(big),
             Notation::Little(length) => {
@@ -308,6 +314,7 @@ impl<'a> Cursor<'a> {
                         }
                     }
                 };
+
                 let number = std::str::from_utf8(digits)
                     .ok()
                     .and_then(|text| text.parse().ok());
@@ -339,6 +346,7 @@ mod tests {
                     Some(ParseError::Incomplete)
                 );
             }
+
             let text = |bytes: Option<&[u8]>| {
                 bytes.map_or("null".to_owned(), |bytes| bytes.escape_ascii().to_string())
             };
@@ -391,6 +399,7 @@ mod tests {
             let expected: Vec<String> = expected.iter().map(|text| (*text).to_owned()).collect();
             assert_eq!(read(format, input), Ok(expected), "{format}");
         }
+
         // The last record may lack its end.
         let template: Template = "%k %v\\n".parse().unwrap();
         let (record, length) = template.read(b"a b", true).unwrap();

@@ -26,6 +26,7 @@ impl UnusedSchemas {
                 .ok()
                 .flatten(),
         };
+
         let Some(url) = url else {
             return Self::default();
         };
@@ -43,6 +44,7 @@ impl UnusedSchemas {
             };
             Some(Self([format(&key)?, format(&value)?]))
         };
+
         // The runtime would wait for a blocking task at its end.
         let (sender, receiver) = oneshot::channel();
         let _ = thread::Builder::new().spawn(move || sender.send(look_up()));
@@ -68,6 +70,7 @@ impl UnusedSchemas {
                 bytes.is_some_and(|bytes| SchemaId::split(bytes).is_none())
                     && record.headers.iter().all(|it| it.key != header.as_bytes())
             };
+
             let Some(format) = format.take_if(|_| records.iter().any(is_plain)) else {
                 continue;
             };
@@ -76,6 +79,7 @@ impl UnusedSchemas {
                 records[0].topic,
                 terminal::visible(&format)
             );
+
             if may_ask && is_typed() && !is_confirmed("Send them without the schema?") {
                 return Err(
                     Failure::new(Exit::Usage, format!("the {part} was not sent"))

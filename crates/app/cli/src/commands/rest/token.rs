@@ -32,6 +32,7 @@ impl Tokens {
             .apply(&mut config)
             .map_err(|error| warn(&error))
             .ok()?;
+
         let Sasl::OauthBearer(provider) = config.sasl? else {
             return None;
         };
@@ -50,6 +51,7 @@ impl Tokens {
         if failed_at.is_some_and(|at| at.elapsed() < BACKOFF) {
             return None;
         }
+
         let fetch = || {
             tokio::runtime::Builder::new_current_thread()
                 .enable_all()

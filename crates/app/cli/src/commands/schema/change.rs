@@ -45,6 +45,7 @@ pub(super) fn register(arguments: &Register) -> Result<(), Failure> {
             true,
         ),
     };
+
     let version = number(&stored["version"]);
     let id = number(&stored["id"]);
     match arguments.output.format {
@@ -97,6 +98,7 @@ pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
         compatible: true,
         reasons: Vec::new(),
     };
+
     // A subject accepts what it has, even if later versions are not compatible with it.
     let summary = if let Some(stored) = files::lookup(&api, subject, &schema, arguments.normalize)?
     {
@@ -114,6 +116,7 @@ pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
             "/compatibility{}/versions?verbose=true{normalize}",
             subject_path(subject)
         );
+
         if let Some(response) = api.send(&Method::POST, &path, Some(&body(&schema)))? {
             verdict.compatible = response["is_compatible"] == true;
             let messages = response["messages"]
@@ -123,6 +126,7 @@ pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
                 .filter_map(Value::as_str);
             verdict.reasons = messages.filter_map(reason).collect();
         }
+
         match verdict.compatible {
             true if api.versions(subject, false)?.is_empty() => {
                 format!("the schema is valid, and `{subject}` has no versions yet")
@@ -137,6 +141,7 @@ pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
             ),
         }
     };
+
     match arguments.output.format {
         Format::Table if verdict.compatible => output::say(&summary)?,
         Format::Table => verdict
@@ -145,6 +150,7 @@ pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
             .try_for_each(|reason| output::say(reason))?,
         format => output::describe(format, &verdict)?,
     }
+
     if verdict.compatible {
         Ok(())
     } else {
@@ -197,6 +203,7 @@ fn level(api: &Api, subject: Option<&str>) -> Result<String, Failure> {
 pub(super) fn compatibility(arguments: &Compatibility) -> Result<(), Failure> {
     let api = arguments.registry.api()?;
     let subject = arguments.subject.as_deref();
+
     // A level may be set before the first version, but the name may also be a typo.
     if let Some(subject) = subject
         && api.versions(subject, false)?.is_empty()
@@ -206,6 +213,7 @@ pub(super) fn compatibility(arguments: &Compatibility) -> Result<(), Failure> {
             terminal::visible(subject)
         );
     }
+
     let Some(new) = arguments.set.as_deref().map(str::to_ascii_uppercase) else {
         return output::say(&level(&api, subject)?);
     };
@@ -215,6 +223,7 @@ pub(super) fn compatibility(arguments: &Compatibility) -> Result<(), Failure> {
         Some(&json!({ "compatibility": new })),
     )?;
     response.ok_or_else(|| api.missing(subject.unwrap_or_default(), "latest"))?;
+
     let owner = subject.map_or_else(
         || "the registry".to_owned(),
         |subject| format!("`{subject}`"),
@@ -230,6 +239,7 @@ pub(super) fn delete(arguments: &Delete) -> Result<(), Failure> {
         .iter()
         .map(|subject| Target::find(&api, subject, arguments));
     let targets = targets.collect::<Result<Vec<_>, _>>()?;
+
     if !arguments.yes && is_typed() {
         let names = targets
             .iter()
@@ -246,11 +256,13 @@ pub(super) fn delete(arguments: &Delete) -> Result<(), Failure> {
             return Ok(());
         }
     }
+
     for target in targets {
         // A registry deletes permanently only what is deleted already.
         if target.is_active {
             api.send(&Method::DELETE, &target.path, None)?;
         }
+
         if arguments.permanent {
             let path = format!("{}?permanent=true", target.path);
             let changed = || {
@@ -260,6 +272,7 @@ pub(super) fn delete(arguments: &Delete) -> Result<(), Failure> {
             api.send(&Method::DELETE, &path, None)?
                 .ok_or_else(changed)?;
         }
+
         output::say(&format!(
             "deleted {}{}",
             target.name,
@@ -300,6 +313,7 @@ impl Target {
                 Ok(target)
             };
         };
+
         // `latest` becomes a number here, since it would mean another version in the second request.
         let number = version
             .parse()

@@ -97,6 +97,7 @@ pub(super) fn run(arguments: &Compare) -> Result<(), Failure> {
     for subject in &subjects {
         comparison.subject(subject)?;
     }
+
     let Comparison {
         mismatches,
         versions,
@@ -110,6 +111,7 @@ pub(super) fn run(arguments: &Compare) -> Result<(), Failure> {
     if mismatches.is_empty() && arguments.output.format == Format::Table {
         return output::say(&format!("the registries are the same, with {compared}"));
     }
+
     output::list(arguments.output.format, &mismatches)?;
     match mismatches.len() as u64 {
         0 => Ok(()),
@@ -152,6 +154,7 @@ impl Comparison<'_> {
             (_, Value::Array(items)) if items.is_empty() => Value::Null,
             (_, value) => value,
         });
+
         if first != second {
             let subject = subject.map(str::to_owned);
             let property = property.to_owned();
@@ -182,6 +185,7 @@ impl Comparison<'_> {
                 }
             });
             self.expect_same(place, "state", states.map(Value::from));
+
             if !states.contains(&"missing") {
                 let stored = self.responses(&format!(
                     "{}/versions/{version}?deleted=true",
@@ -223,6 +227,7 @@ impl Comparison<'_> {
                 let side = usize::from(found[1].is_null());
                 found[side] = self.apis[side].get("/mode")?.unwrap_or_default();
             }
+
             let keys: BTreeSet<&String> = found
                 .iter()
                 .filter_map(Value::as_object)

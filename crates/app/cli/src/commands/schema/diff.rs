@@ -67,6 +67,7 @@ pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
             [] => return Err(api.missing(subject, "latest")),
         },
     };
+
     let old = side(&api, arguments, &old)?;
     let new = side(&api, arguments, &new)?;
     let config = api
@@ -88,6 +89,7 @@ pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
             .map(ToString::to_string)
             .collect()
     };
+
     let comparison = Comparison {
         lines: changed_lines(&old.text, &new.text),
         backward: reasons(&new, &old),
@@ -95,6 +97,7 @@ pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
         old: old.name,
         new: new.name,
     };
+
     match arguments.output.format {
         Format::Table => print_text(&comparison.text()),
         format => output::describe(format, &comparison),
@@ -111,6 +114,7 @@ fn side(api: &Api, arguments: &Diff, name: &str) -> Result<Side, Failure> {
             parsed: local.parsed,
         });
     };
+
     let stored = api.version(&arguments.subject, &version, version != "latest")?;
     let parsed = api.parse(&stored)?;
     let references = definition(&stored)?.references;
@@ -156,6 +160,7 @@ fn changed_lines(old: &str, new: &str) -> Vec<String> {
     );
     let mut lines = Vec::new();
     let mut is_skipping = true;
+
     for (index, (mark, line)) in marked.iter().enumerate() {
         let around = &marked
             [index.saturating_sub(CONTEXT_LINES)..marked.len().min(index + CONTEXT_LINES + 1)];
@@ -186,6 +191,7 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
         .count();
     let removed = &old[start..old.len() - end];
     let added = &new[start..new.len() - end];
+
     // The number of common lines from each pair of lines on. Without it, all lines count as changed.
     let width = added.len() + 1;
     let mut common = Vec::new();
@@ -202,6 +208,7 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
             }
         }
     }
+
     let mut marked: Vec<(char, &str)> = old[..start].iter().map(|line| (' ', *line)).collect();
     let mut row = 0;
     let mut column = 0;
@@ -220,6 +227,7 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
             column + usize::from(mark != '-'),
         );
     }
+
     marked.extend(old[old.len() - end..].iter().map(|line| (' ', *line)));
     marked
 }

@@ -91,16 +91,19 @@ impl LocalSchema {
             texts: Vec::new(),
             open: Vec::new(),
         };
+
         for (name, target) in &arguments.references {
             let (subject, version) = split_version(target);
             loader.add_registered(name, &api.version(subject, &version, false)?)?;
         }
+
         let (mut source, parsed) = loader.parse(path, text)?;
         for (name, _) in &arguments.references {
             if !source.imports.contains(name) {
                 source.imports.push(name.clone());
             }
         }
+
         Ok(Self {
             parsed,
             source,
@@ -121,6 +124,7 @@ impl LocalSchema {
                 .cloned()
                 .collect(),
         };
+
         for (name, used) in &self.used {
             let source = match used {
                 Used::Registered(reference) => {
@@ -129,6 +133,7 @@ impl LocalSchema {
                 }
                 Used::File(source) => source,
             };
+
             let used = definition(source, &references);
             let stored = match lookup(api, name, &used, false)? {
                 Some(stored) => stored,
@@ -204,6 +209,7 @@ pub(crate) fn register(
             }
             error => error.into(),
         })?;
+
     // Older registries respond only with the id.
     match response {
         Some(stored) if stored["version"].is_number() => Ok(stored),
@@ -249,6 +255,7 @@ impl Loader<'_> {
         for import in &imports {
             self.import(path, import)?;
         }
+
         let parsed =
             ParsedSchema::parse(format, &text, &self.texts).map_err(|error| match format {
                 Format::Protobuf if !imports.is_empty() => {
@@ -272,6 +279,7 @@ impl Loader<'_> {
             return Err(Failure::new(Exit::Usage, what)
                 .next_step("put types that use each other into one file"));
         }
+
         // An import of Protobuf is relative to a root, which is often above the importing file.
         let levels = if self.format == Format::Protobuf {
             usize::MAX
@@ -287,12 +295,14 @@ impl Loader<'_> {
         let found = directories
             .map(|directory| directory.join(name))
             .find(|path| path.is_file());
+
         let Some(path) = found else {
             let stored = self
                 .api
                 .get(&format!("{}/versions/latest", subject_path(name)))?;
             return stored.map_or(Ok(()), |stored| self.add_registered(name, &stored));
         };
+
         self.open.push(name.to_owned());
         let (source, _) = self.parse(&path, read_text(&path)?)?;
         self.open.pop();
@@ -315,6 +325,7 @@ impl Loader<'_> {
             references: vec![reference.clone()],
             ..Definition::new(self.format, "")
         };
+
         for (name, used) in schema::registry::references(&*self.api.client, &user)? {
             if self.texts.iter().all(|known| known.name != name) {
                 self.texts.push(ResolvedReference {
@@ -323,6 +334,7 @@ impl Loader<'_> {
                 });
             }
         }
+
         self.used
             .push((name.to_owned(), Used::Registered(reference)));
         Ok(())
@@ -355,6 +367,7 @@ fn imports(format: Format, text: &str) -> Result<Vec<String>, schema::ParseError
             names
         }
     };
+
     let mut seen = std::collections::HashSet::new();
     names.retain(|name| seen.insert(name.clone()));
     Ok(names)
@@ -389,6 +402,7 @@ fn read_text(path: &Path) -> Result<String, Failure> {
             "it has more than {MAX_SCHEMA_BYTES} bytes, the maximum for a schema"
         )));
     }
+
     // PowerShell writes UTF-16.
     let utf16 = |unit: fn([u8; 2]) -> u16, bytes: &[u8]| {
         String::from_utf16(
@@ -401,6 +415,7 @@ fn read_text(path: &Path) -> Result<String, Failure> {
         )
         .ok()
     };
+
     let text = match &bytes[..] {
         [0xff, 0xfe, rest @ ..] => utf16(u16::from_le_bytes, rest),
         [0xfe, 0xff, rest @ ..] => utf16(u16::from_be_bytes, rest),
@@ -422,6 +437,7 @@ fn guess(path: &Path, text: &str) -> Format {
         .to_ascii_lowercase();
     let json: Value = serde_json::from_str(text).unwrap_or_default();
     let has = |keys: &[&str]| keys.iter().any(|key| json.get(key).is_some());
+
     match (extension.as_str(), json["type"].as_str()) {
         ("avsc" | "avro", _) => Format::Avro,
         ("proto", _) => Format::Protobuf,

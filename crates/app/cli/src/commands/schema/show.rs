@@ -71,6 +71,7 @@ pub(super) fn list(arguments: &List) -> Result<(), Failure> {
     } else {
         Vec::new()
     };
+
     for subject in &arguments.subjects {
         let active = api.versions(subject, false)?;
         let all = api.versions(subject, arguments.deleted)?;
@@ -94,12 +95,14 @@ fn latest_versions(api: &Api, with_deleted: bool) -> Result<Vec<VersionRow>, Fai
     } else {
         active.clone()
     };
+
     // One request has most of them, but a registry may limit or lack it.
     let listed = api.list("/schemas?latestOnly=true").unwrap_or_default();
     let rows = listed.iter().map(|stored| VersionRow::new(stored, false));
     let mut known: HashMap<String, VersionRow> =
         rows.map(|row| (row.subject.clone(), row)).collect();
     let mut rows = Vec::new();
+
     for subject in all {
         let is_deleted = active.binary_search(&subject).is_err();
         if let Some(row) = known.remove(&subject) {
@@ -140,6 +143,7 @@ pub(super) fn get(arguments: &Get) -> Result<(), Failure> {
             arguments.deleted,
         )?,
     };
+
     let definition = schema_registry::definition(&stored)?;
     if arguments.output.format != Format::Table {
         if let Some(fields) = stored.as_object_mut() {
@@ -163,6 +167,7 @@ pub(crate) fn by_id(api: &Api, id: &str) -> Result<Value, Failure> {
             ));
         }
     };
+
     let missing = || {
         Failure::new(
             Exit::NotFound,
@@ -207,6 +212,7 @@ fn indented(json: &str) -> String {
     let mut is_string = false;
     let mut is_escaped = false;
     let mut last = ' ';
+
     for character in json.chars() {
         if is_string {
             is_string = character != '"' || is_escaped;

@@ -70,6 +70,7 @@ impl Authority {
                 .extended_key_usages
                 .push(ExtendedKeyUsagePurpose::ClientAuth);
         }
+
         let key = KeyPair::generate().map_err(failure)?;
         let certificate = parameters
             .signed_by(&key, &Issuer::new(own_parameters(), &self.0))

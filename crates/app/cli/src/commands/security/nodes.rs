@@ -30,6 +30,7 @@ pub(super) fn host(text: &str) -> Result<String, String> {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
     };
+
     match text.parse::<IpAddr>() {
         Ok(address) if address.is_unspecified() => {
             Err("expected the address that others connect to".to_owned())
@@ -63,6 +64,7 @@ impl Node {
             ),
             None => (text, Some(default_port)),
         };
+
         let name = name
             .strip_prefix('[')
             .and_then(|name| name.strip_suffix(']'))
@@ -121,6 +123,7 @@ impl<'a> Plan<'a> {
                         "a node takes three ports in a row, so use ports such as 9092 and 9192",
                     ));
                 }
+
                 if node.is_loopback() != other.is_loopback() {
                     return Err(Failure::new(
                         Exit::Usage,
@@ -130,6 +133,7 @@ impl<'a> Plan<'a> {
                 }
             }
         }
+
         Ok(Self {
             nodes,
             admin,
@@ -179,6 +183,7 @@ impl<'a> Plan<'a> {
                 });
             own.collect::<Vec<_>>().join(",")
         };
+
         let path = |name: &str| folder.join(name).display().to_string();
         let section = |pairs: &[(&str, &str)]| -> Properties {
             pairs
@@ -205,12 +210,14 @@ impl<'a> Plan<'a> {
             ("default.replication.factor", &replicas.to_string()),
             ("min.insync.replicas", if replicas == 3 { "2" } else { "1" }),
         ]);
+
         if let earlier @ 1.. = self.earlier_on_host(id - 1) {
             basics.extend(section(&[(
                 "mainstem.admin.listener",
                 &format!("127.0.0.1:{}", ADMIN_PORT + earlier),
             )]));
         }
+
         let ports = section(&[
             ("listeners", &listeners(false)),
             ("advertised.listeners", &listeners(true)),
@@ -221,6 +228,7 @@ impl<'a> Plan<'a> {
             ("inter.broker.listener.name", "BROKERS"),
             ("controller.listener.names", "CONTROLLER"),
         ]);
+
         let tls = section(&[
             ("ssl.keystore.type", "PEM"),
             ("ssl.keystore.location", &path(NODE_CERTIFICATE)),
@@ -230,6 +238,7 @@ impl<'a> Plan<'a> {
             ("listener.name.brokers.ssl.client.auth", "required"),
             ("listener.name.controller.ssl.client.auth", "required"),
         ]);
+
         let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
         let login = section(&[
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
@@ -243,6 +252,7 @@ impl<'a> Plan<'a> {
             ),
             ("delegation.token.secret.key", &self.token_secret),
         ]);
+
         let rights = section(&[
             (
                 "authorizer.class.name",
@@ -254,6 +264,7 @@ impl<'a> Plan<'a> {
                 &format!("User:{};User:CN={NODE_NAME}", self.admin),
             ),
         ]);
+
         let servers = Server::ALL.map(|server| server.user()).join(";User:");
         let audit = section(&[
             ("mainstem.audit.topic.enable", "true"),

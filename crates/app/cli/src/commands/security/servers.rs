@@ -87,6 +87,7 @@ impl Server {
                 (Group, WILDCARD, &[Describe]),
             ],
         };
+
         let mut acls = Vec::new();
         for (resource_type, name, operations) in
             own.iter().copied().chain([(Cluster, CLUSTER_NAME, WATCH)])
@@ -128,6 +129,7 @@ impl Server {
         );
         set("mainstem.http.ssl.truststore.location", &trusted);
         set("mainstem.audit.topic.enable", "true");
+
         if self != Self::Console {
             let everywhere = format!("https://:{}", machine.port + self as u16);
             set(
@@ -138,6 +140,7 @@ impl Server {
                     everywhere
                 },
             );
+
             // The console is on the same machine.
             let own = machine
                 .host
@@ -149,6 +152,7 @@ impl Server {
                 &format!("127.0.0.1,::1{own}"),
             );
         }
+
         match self {
             Self::Registry => {
                 set("mainstem.registry.user.max.id", "0");

@@ -138,6 +138,7 @@ fn listed(items: &Value, columns: &[(&str, &str)], width: Option<usize>) -> Stri
     // A column that nobody fills takes no room, as that with reasons when all is well.
     let is_filled =
         |field: &str| items.is_empty() || items.iter().any(|item| !item[field].is_null());
+
     // A script may count the columns of a piped table.
     let is_shown = |field: &str| is_filled(field) && (field != "owner" || width.is_some());
     let columns: Vec<_> = columns
@@ -212,6 +213,7 @@ fn source(source: &Value, width: Option<usize>) -> String {
         cell(&source["topic"])
     );
     text += &columns(&source["fields"], width);
+
     for (what, field) in [("Read by", "readQueries"), ("Written by", "writeQueries")] {
         let queries = source[field].as_array().into_iter().flatten();
         let ids: Vec<String> = queries.map(|query| cell(&query["id"])).collect();
@@ -219,6 +221,7 @@ fn source(source: &Value, width: Option<usize>) -> String {
             text += &format!("\n{what}: {}\n", ids.join(", "));
         }
     }
+
     for (what, field) in [("Rows", "statistics"), ("Errors", "errorStats")] {
         if source[field]
             .as_str()
@@ -227,6 +230,7 @@ fn source(source: &Value, width: Option<usize>) -> String {
             text += &format!("\n{what} on this server: {}", line(&source[field]));
         }
     }
+
     for query in source["queryOffsetSummaries"]
         .as_array()
         .into_iter()
@@ -263,6 +267,7 @@ fn lags(topics: &Value, width: Option<usize>) -> String {
             );
         }
     }
+
     drawn(
         &["TOPIC", "PARTITION", "START", "END", "OFFSET", "LAG"],
         &rows,
@@ -281,6 +286,7 @@ fn connector(connector: &Value, width: Option<usize>) -> String {
     if !topics.is_empty() {
         text += &format!("Topics: {topics}\n");
     }
+
     let row = |(what, part): (String, &Value)| {
         vec![
             what,
@@ -289,6 +295,7 @@ fn connector(connector: &Value, width: Option<usize>) -> String {
             cell(&part["trace"]),
         ]
     };
+
     let tasks = status["tasks"].as_array().into_iter().flatten();
     let parts = std::iter::once(("connector".to_owned(), &status["connector"]));
     let parts = parts.chain(tasks.map(|task| (format!("task {}", cell(&task["id"])), task)));
@@ -330,12 +337,14 @@ fn query(query: &Value, width: Option<usize>) -> String {
     {
         text += &format!("\n{}", columns(&query["fields"], width));
     }
+
     if let Some(owner) = query["owner"].as_str() {
         text += &format!("\nOwner: {owner}\n");
     }
     if let Some(counts) = with_error_counts(query)["recordErrors"].as_str() {
         text += &format!("\nRecords: {counts}\n");
     }
+
     if query["watermarks"]
         .as_array()
         .is_some_and(|tasks| !tasks.is_empty())
@@ -347,6 +356,7 @@ fn query(query: &Value, width: Option<usize>) -> String {
         ];
         text += &format!("\n{}", listed(&query["watermarks"], &columns, width));
     }
+
     for notice in query["notices"].as_array().into_iter().flatten() {
         text += &format!("\nNote: {}", line(notice));
     }
@@ -379,6 +389,7 @@ fn function(function: &Value) -> String {
                 cell(&argument["name"])
             )
         };
+
         let arguments = arguments.map(argument).collect::<Vec<_>>().join(", ");
         text += &format!(
             "  {}({arguments}) -> {}\n",

@@ -79,6 +79,7 @@ impl Session {
             .into_iter()
             .chain(script.unfinished)
             .collect();
+
         for (number, statement) in (1..).zip(&all) {
             let Err(failure) = self.run(statement).await else {
                 continue;
@@ -117,17 +118,20 @@ impl Session {
             }
             parsed => parsed.map_err(|error| syntax_error(&error))?,
         };
+
         let Some(Parsed {
             statement: parsed, ..
         }) = parsed.into_iter().next()
         else {
             return Ok(());
         };
+
         match parsed {
             Statement::Query(query) => return self.select(statement, query.emit.is_some()).await,
             Statement::Print(_) => return self.select(statement, true).await,
             _ => {}
         }
+
         let body = json!({
             "ksql": statement, "streamsProperties": self.properties, "sessionVariables": self.variables,
         });
@@ -137,12 +141,14 @@ impl Session {
         if !is_success {
             return Err(server_error(&response));
         }
+
         self.remember(parsed);
         if self.format == Format::Json {
             return output::print(
                 &(serde_json::to_string_pretty(&response).unwrap_or_default() + "\n"),
             );
         }
+
         for response in response.as_array().into_iter().flatten() {
             let warnings = response["warnings"].as_array().into_iter().flatten();
             for message in warnings.filter_map(|warning| warning["message"].as_str()) {
@@ -196,10 +202,12 @@ impl Session {
             }
             return Ok(());
         };
+
         let headings: Vec<String> = names.iter().map(cell).collect();
         let width = output::width();
         let mut rows = Vec::new();
         let mut ended = false;
+
         // A person wants to see at once that the query runs.
         let mut deadline =
             (is_push_query && width.is_some()).then(|| Instant::now() + SAMPLING_TIME);
@@ -219,6 +227,7 @@ impl Session {
             rows.push(row(&line)?);
             deadline.get_or_insert_with(|| Instant::now() + SAMPLING_TIME);
         }
+
         let table = match width {
             Some(width) if rows.len() < 2 && !ended => Table::even(&headings, width),
             width => Table::new(&headings, &rows, width),
@@ -227,6 +236,7 @@ impl Session {
         for row in &rows {
             output::print(&table.row(row))?;
         }
+
         while !ended {
             match response.line().await? {
                 Some(line) => output::print(&table.row(&row(&line)?))?,
@@ -245,6 +255,7 @@ impl Session {
         let Ok(response) = response.json().await else {
             return Vec::new();
         };
+
         let lists = response.as_array().into_iter().flatten();
         let sources =
             lists.flat_map(|list| list["sourceDescriptions"].as_array().into_iter().flatten());
@@ -276,6 +287,7 @@ fn row(line: &str) -> Result<Vec<String>, Failure> {
         };
         return Ok(cells.into_iter().map(text).collect());
     }
+
     match serde_json::from_str(line) {
         Ok(error) => Err(server_error(&error)),
         Err(_) => Err(Failure::new(
@@ -323,6 +335,7 @@ pub(super) fn run(mut session: Session) -> Result<(), Failure> {
         // There is none at the first time.
         let _ = editor.load_history(path);
     }
+
     output::print("Type a statement, or help. Ctrl-D ends the prompt.\n")?;
     loop {
         editor.set_helper(Some(EditorHelper {
@@ -341,6 +354,7 @@ pub(super) fn run(mut session: Session) -> Result<(), Failure> {
             Err(failure) => note!("{}", failure.line()),
         }
     }
+
     if let Some(path) = &history {
         let _ = editor.save_history(path);
     }

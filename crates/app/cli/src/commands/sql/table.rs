@@ -34,6 +34,7 @@ impl Table {
                     .max(*width);
             }
         }
+
         let gaps = COLUMN_GAP * widths.len().saturating_sub(1);
         while let Some(terminal) = terminal
             && widths.iter().sum::<usize>() + gaps > terminal
@@ -47,6 +48,7 @@ impl Table {
             };
             *widest -= 1;
         }
+
         Self {
             widths,
             wraps: terminal.is_some(),
@@ -80,6 +82,7 @@ impl Table {
                 )
             })
             .collect();
+
         // A row of empty strings is a row, too.
         let height = wrapped.iter().map(Vec::len).fold(1, usize::max);
         let mut text = String::new();

@@ -65,6 +65,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         let (name, bytes) = crate::commands::module::read(path)?;
         wasm::add_local(&name, &bytes).map_err(|error| unreadable(path, &error.to_string()))?;
     }
+
     let mut outcomes = run_all(arguments)?;
     if !arguments.modules.is_empty() {
         for ((_, first), (_, second)) in outcomes
@@ -78,6 +79,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             }
         }
     }
+
     let failed = outcomes
         .iter()
         .filter(|(_, result)| result.is_err())
@@ -91,6 +93,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             }
         }
     }
+
     match (failed, outcomes.len()) {
         (_, 0) => Err(Failure::new(Exit::Usage, "the files have no tests")),
         (0, _) => Ok(()),
@@ -113,6 +116,7 @@ fn run_file(path: &Path) -> Result<Vec<Outcome>, Failure> {
             .map(|case| (case.name.clone(), case.run()))
             .collect());
     }
+
     let folder = path.parent().unwrap_or(path);
     Ok(script_tests(&text)
         .iter()
@@ -139,6 +143,7 @@ fn case(statements: &Path, inputs: Option<&Path>, outputs: Option<&Path>) -> Res
         }
         json.insert(field.to_owned(), file[field].take());
     }
+
     Ok(Case {
         name: statements.display().to_string(),
         place: String::new(),

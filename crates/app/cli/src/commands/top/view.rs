@@ -52,6 +52,7 @@ impl View {
             .filter(|problem| problem.status != Status::Healthy);
         let mut lines =
             Vec::from_iter((!self.health.parts.is_empty()).then(|| self.health.summary()));
+
         for problem in problems.by_ref().take(max_findings) {
             let label = if problem.is_stale {
                 "stale"
@@ -64,6 +65,7 @@ impl View {
                 visible(&problem.finding.what)
             ));
         }
+
         if let more @ 1.. = problems.count() {
             lines.push(format!("and {more} more, which `mainstem doctor` lists"));
         }
@@ -98,6 +100,7 @@ impl View {
                 .chain(health.iter().map(String::as_str));
             return lines.take(height).map(|line| cut(line, width)).collect();
         };
+
         let mut topics = self.monitor.topics(self.order);
         topics.retain(|line| !is_platform_topic(&line.topic.name));
         let groups = self.monitor.groups(self.order);
@@ -112,6 +115,7 @@ impl View {
             counted(now.brokers.len() as u64, "broker"),
             counted(topics.len() as u64, "topic")
         )];
+
         if let Some(count @ 1..) = self.open_transactions {
             lines[0] = format!(
                 "{}   {}",
@@ -119,11 +123,13 @@ impl View {
                 counted(count as u64, "open transaction")
             );
         }
+
         lines.push(match &self.failure {
             Some(failure) => failure.clone(),
             None => KEYS.to_owned(),
         });
         lines.extend(health);
+
         // The three tables share the other lines. Brokers get at most a third.
         let left = height.saturating_sub(lines.len() + 6);
         let for_brokers = now.brokers.len().min(left / 3);
@@ -176,6 +182,7 @@ impl View {
             groups.iter().take(for_groups).map(Line::of_group).collect(),
         );
         lines.truncate(height);
+
         let shown = lines.into_iter().enumerate().map(|(index, line)| {
             let line = cut(&line, width);
             if colour && (index == 0 || headings.contains(&index)) {
@@ -344,6 +351,7 @@ mod tests {
             "new             -          +0.0  Stable",
         ];
         assert_eq!(drawn, expected);
+
         let snapshot = view().snapshot();
         assert_eq!((&snapshot[0], &snapshot[1..]), (&drawn[0], &drawn[2..]));
     }
@@ -389,6 +397,7 @@ mod tests {
                 "{drawn:?}"
             );
         }
+
         assert_eq!(
             view()
                 .draw(80, 24, true)

@@ -65,6 +65,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         // Negative times have other meanings in the request.
         ends.extend(offsets(&admin, &partitions, OffsetSpec::Timestamp(ms.max(0))).await?);
     }
+
     let mut ranges = BTreeMap::new();
     for (at, end) in &mut ends {
         let earliest = starts.get(at).copied().unwrap_or(0);
@@ -81,6 +82,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         ranges.insert(at.clone(), earliest..*end);
     }
+
     let total = Count::total(
         Counter::default()
             .count_each(admin.cluster(), &ranges)
@@ -100,10 +102,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.dry_run {
         return output::say(&format!("would delete {what}"));
     }
+
     if !arguments.yes && is_typed() && !is_confirmed(&format!("Delete {what}?")) {
         note!("nothing was deleted");
         return Ok(());
     }
+
     inspect::topics::delete_records(&admin, name, &ends).await?;
     output::say(&format!("deleted {what}"))
 }

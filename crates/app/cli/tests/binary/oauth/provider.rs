@@ -55,6 +55,7 @@ impl Provider {
             lifetime_seconds,
             tls,
         });
+
         let serving = provider.clone();
         thread::spawn(move || {
             listener
@@ -88,6 +89,7 @@ impl Provider {
         } else {
             (401, json!({"error": "invalid_client"}))
         };
+
         let body = body.to_string();
         write!(
             stream,

@@ -79,6 +79,7 @@ impl Reference {
             },
             _ => return None,
         };
+
         let (root, mut path) = Self::parts(base)?;
         path.push(step);
         Some((root, path))
@@ -108,6 +109,7 @@ impl Reference {
         let Subject {
             partition, record, ..
         } = documents.subject;
+
         match (self.root, &self.path[..]) {
             (Root::Partition, []) => (Some(SqlType::Integer), Value::Int32(*partition)),
             (Root::Offset, []) => (Some(SqlType::Bigint), Value::Int64(record.offset.0)),
@@ -229,6 +231,7 @@ fn number(text: &str) -> Option<Typed> {
     let Some(decimal) = is_plain.then(|| text.parse::<Decimal>().ok()).flatten() else {
         return Some((Some(SqlType::Double), Value::Float64(double)));
     };
+
     // Few precisions, so that few programs are compiled.
     let precision = u32::try_from(text.len().next_multiple_of(20)).ok()?;
     Some((
@@ -268,6 +271,7 @@ pub(super) fn with_arrows(text: &str) -> String {
             }
             _ => written.push(character),
         }
+
         match (quote, character) {
             (Some(open), _) if open == character => (quote, word) = (None, Some(open)),
             (Some(_), _) => {}

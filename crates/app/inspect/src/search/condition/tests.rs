@@ -15,6 +15,7 @@ fn judge(filter: &str, value: &str) -> (bool, Vec<String>) {
         value: Some(value.as_bytes()),
         headers: Default::default(),
     };
+
     let key = Field::plain(b"42");
     let value = Field::plain(value.as_bytes());
     let mut condition = Condition::parse(filter).unwrap();

@@ -37,6 +37,7 @@ impl Columns {
                 .as_bytes()
                 .to_vec()
         };
+
         let deserializer = |key: &str| match properties
             .get(key)
             .map(|class| (class, Deserializer::named(class)))
@@ -85,6 +86,7 @@ impl Columns {
             self.key,
             self.value,
         ];
+
         for (column, _) in shown.iter().enumerate().filter(|(_, shown)| **shown) {
             match column {
                 0 if record.timestamp < 0 => out.extend_from_slice(b"NO_TIMESTAMP"),
@@ -102,6 +104,7 @@ impl Columns {
                     .as_value
                     .write(out, record.value.unwrap_or(&self.null))?,
             }
+
             let is_last = !shown[column + 1..].contains(&true);
             out.extend_from_slice(if is_last {
                 &self.line_end
@@ -156,6 +159,7 @@ mod tests {
                 headers,
             })
             .unwrap();
+
         let batch = records::RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
         let mut out = Vec::new();
@@ -173,6 +177,7 @@ mod tests {
         let two = [header("a", Some(b"1")), header("b", None)];
         let all = "print.timestamp=true print.partition=true print.offset=true print.delivery=true print.epoch=true \
                    print.headers=true print.key=true";
+
         for (properties, value, headers, expected) in [
             ("", Some(&b"v"[..]), &[][..], "v\n"),
             ("print.key=true", Some(b"v"), &[], "k\tv\n"),

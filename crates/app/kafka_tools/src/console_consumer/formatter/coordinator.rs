@@ -46,6 +46,7 @@ impl Coordinator {
                 ));
             }
         };
+
         if !self.numbers.contains(&number) {
             return Ok(());
         }

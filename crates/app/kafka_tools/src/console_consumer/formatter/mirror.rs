@@ -106,6 +106,7 @@ mod tests {
             [head, &numbers].concat()
         };
         let checkpoint = [&with(&[0, 0], &[7, 5])[..], b"\0\x01m"].concat();
+
         for (mirror, key, value, expected) in [
             (
                 Mirror::Checkpoint,

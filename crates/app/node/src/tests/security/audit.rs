@@ -153,6 +153,7 @@ pub(super) async fn check(fixture: &mut Fixture, plain_registry: SocketAddr) {
             )
             .await
             .unwrap();
+
         while let Some(record) = consumer.next().await.unwrap() {
             if String::from_utf8_lossy(&record.value.unwrap())
                 .contains(r#""server":"schema registry "#)

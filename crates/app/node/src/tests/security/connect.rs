@@ -184,6 +184,7 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
         metadata.to_string(),
     )
     .unwrap();
+
     let config = json!({ "connector.class": "IcebergSink", "topics": "lake-a", "iceberg.tables": "db.t", "iceberg.catalog.warehouse": warehouse });
     let stopped = json!({ "name": "lake", "config": config, "initial_state": "STOPPED" });
     eventually("it is created", async || {
@@ -194,6 +195,7 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
             == 201
     })
     .await;
+
     let call = "GET /iceberg/v1/namespaces/db/tables/t";
     fixture
         .allow(
@@ -233,6 +235,7 @@ async fn check_users_of_a_file(fixture: &mut Fixture) {
     )
     .unwrap();
     fs::write(users, "operator=secret\r\n").unwrap();
+
     let settings = format!(
         "ssl.keystore.location={{folder}}/key.pem\nrest.extension.classes={package}.BasicAuthSecurityRestExtension\n\
          mainstem.jaas.file={{folder}}/jaas.conf"

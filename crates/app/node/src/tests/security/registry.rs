@@ -29,6 +29,7 @@ pub(super) fn start(fixture: &mut Fixture, more: &str) -> SocketAddr {
             value,
         )
     };
+
     let settings = Settings::review(
         &fixture
             .settings(&format!("{SERVER}{more}"))
@@ -37,6 +38,7 @@ pub(super) fn start(fixture: &mut Fixture, more: &str) -> SocketAddr {
             .collect(),
     )
     .unwrap();
+
     let listener = settings.bind().unwrap();
     fixture.node.add(role::start(settings, listener).unwrap())
 }

@@ -339,6 +339,7 @@ async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
             );
         }
     }
+
     let unplanned = "CREATE STREAM IF NOT EXISTS shop AS SELECT idd FROM wages;";
     assert_eq!(post("reader", "POST /ksql", unplanned).await.0, 200);
     assert!(

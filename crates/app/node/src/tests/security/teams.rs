@@ -60,6 +60,7 @@ pub(super) async fn check(fixture: &mut Fixture, registry: SocketAddr, sql: Sock
             .allow("viewer", &[Describe], Group, &format!("connect-{team}-"))
             .await;
     }
+
     fixture.allow("north", &[Read], Topic, "loan").await;
     fixture.allow("north", &[Write], Topic, "absent").await;
     let service = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -75,6 +76,7 @@ pub(super) async fn check(fixture: &mut Fixture, registry: SocketAddr, sql: Sock
         sql,
         service,
     };
+
     for team in TEAMS {
         Box::pin(platform.set_up(team)).await;
     }

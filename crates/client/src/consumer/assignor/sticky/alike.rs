@@ -21,6 +21,7 @@ pub(super) fn assign(group: &Group<'_>, previous: &PreviousClaims) -> Owners {
         });
         unassigned = shares.match_racks(unassigned);
     }
+
     shares.give_round(unassigned);
     let owners = shares.owners.into_iter();
     owners
@@ -67,6 +68,7 @@ impl<'a> Shares<'a> {
                 owned[owner].push(partition);
             }
         }
+
         for (member, mut owned) in owned.into_iter().enumerate() {
             // If a member must give up partitions, those with the highest index go first.
             owned
@@ -82,6 +84,7 @@ impl<'a> Shares<'a> {
                     self.level.push_back(member);
                 }
             }
+
             owned
                 .into_iter()
                 .for_each(|partition| self.give(partition, member));
@@ -126,6 +129,7 @@ impl<'a> Shares<'a> {
             *turn = turn.checked_rem(self.below.len()).unwrap_or(0);
             return true;
         }
+
         let Some(at) = self.level.iter().position(|&member| is_near(member)) else {
             return false;
         };
@@ -147,6 +151,7 @@ impl<'a> Shares<'a> {
                 self.give(partition, member);
                 continue;
             }
+
             turn = if turn < self.below.len() { turn } else { 0 };
             let member = self.below[turn];
             self.give(partition, member);

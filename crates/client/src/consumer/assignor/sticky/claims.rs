@@ -62,6 +62,7 @@ fn read_owned(data: Bytes) -> Result<Claim, DecodeError> {
             .iter()
             .map(|(topic, partitions)| (topic.as_str(), &partitions[..])),
     );
+
     // Before Kafka 2.3, there was no generation.
     Ok(Claim {
         owned,
@@ -134,6 +135,7 @@ impl PreviousClaims {
             .unwrap_or(-1);
         let mut last = vec![LastClaim::None; group.partitions.len()];
         let mut returning = vec![None; group.partitions.len()];
+
         for (member, claim) in claims.iter().enumerate() {
             for number in claim.owned.iter().filter_map(|at| group.number_of(at)) {
                 last[number] = last[number].after(member, claim.generation);

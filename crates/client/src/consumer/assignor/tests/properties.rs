@@ -120,6 +120,7 @@ impl Group {
                 }));
             }
         }
+
         for at in plan.values().flatten() {
             *times.entry(at.clone()).or_default() += 1;
         }

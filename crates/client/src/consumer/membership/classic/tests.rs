@@ -39,6 +39,7 @@ impl Play {
                 max: ms(200),
             },
         };
+
         let start = Instant::now();
         let mut member = Classic::new(settings, start);
         member.subscribe(topics(&["t"]));
@@ -140,6 +141,7 @@ fn shown(request: &MemberRequest) -> String {
                     },
                 reason,
             } = &join.joining;
+
             let id = if member_id.is_empty() { "?" } else { member_id };
             let topics: Vec<_> = join.topics.iter().map(AsRef::as_ref).collect();
             let owned: String = join
@@ -190,6 +192,7 @@ fn a_leader_assigns_for_all_and_watches_their_topics() {
     play.receives(0, Ok(MemberResponse::Joined(round(1, Some(Vec::new())))))
         .is_nothing();
     play.sends(0, "assign 1");
+
     let assignments = vec![
         ("m".to_owned(), Bytes::new()),
         ("n".to_owned(), Bytes::new()),
@@ -364,9 +367,11 @@ fn who_does_not_poll_leaves_until_it_does() {
     play.sends(1500, "leave m");
     play.receives(1500, Ok(MemberResponse::Left)).is_nothing();
     assert!(play.member.waits_for_poll());
+
     // That it polled long ago is no news.
     play.member.polled(play.at(500));
     assert!(play.member.waits_for_poll());
+
     // A transaction of before must not pass for one of nobody.
     assert_eq!(play.member.identity(), Identity::default());
     assert_eq!(
@@ -417,6 +422,7 @@ fn who_leaves_while_joining_does_not_hear_of_the_round() {
             Ok(MemberResponse::Joined(round(2, None))),
         )
         .is_nothing();
+
     // And may come back before it is heard that it left.
     play.member.subscribe(topics(&["t"]));
     play.sends(2, "");

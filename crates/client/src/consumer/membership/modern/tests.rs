@@ -53,6 +53,7 @@ impl Play {
                 max: ms(200),
             },
         };
+
         let start = Instant::now();
         let mut member = Modern::new(settings, "m".to_owned(), start);
         member.subscribe(topics(&["t"]));
@@ -135,6 +136,7 @@ fn shown(heartbeat: &Heartbeat) -> String {
         }
         Some(Subscription::Pattern(pattern)) => format!(" /{pattern}/"),
     };
+
     let owned = heartbeat.owned.as_ref().map(|owned| {
         let partitions = owned.values().flatten();
         format!(
@@ -225,11 +227,13 @@ fn each_assignment_is_acknowledged_also_where_nothing_changed_in_the_end() {
     play.sends(210, "3 owns 0");
     play.receives(210, told(3, None));
     play.sends(220, "");
+
     // The same again.
     play.sends(310, "3");
     play.receives(310, told(4, Some(by_id(&[0]))));
     play.changes(&[]);
     play.sends(311, "4 owns 0");
+
     // What may not have arrived is said again.
     play.receives(
         311,
@@ -252,6 +256,7 @@ fn a_topic_that_was_made_again_is_owned_by_its_new_id() {
         play.sends(0, "1 owns 0");
         play.receives(0, told(2, Some(of(new))));
         play.member.learn([(id(new), "t".into())]);
+
         // What was read of the old one goes first.
         play.changes(&[
             Change::Revoke(partitions(&[0])),
@@ -358,6 +363,7 @@ fn who_does_not_poll_leaves_until_it_does() {
         play.sends(1000, leaves);
         play.receives(1000, told(-1, None));
         assert!(play.member.waits_for_poll());
+
         // That it polled long ago is no news.
         play.member.polled(play.at(0));
         play.sends(1001, "");
@@ -396,6 +402,7 @@ fn an_answer_to_what_was_given_up_is_of_no_use() {
     play.member.subscribe(topics(&["t"]));
     play.receives(0, told(-1, None));
     play.sends(0, "0 [t] owns");
+
     let second = std::mem::replace(&mut play.requested, first);
     play.receives(0, told(1, Some(by_id(&[0]))));
     play.member.learn([(id(1), "t".into())]);

@@ -47,6 +47,7 @@ impl Play {
         for task in 0..2 {
             play.assigned.started(&id(task), task as u64 + 2, false);
         }
+
         play.assigned.take_updates();
         play
     }
@@ -161,6 +162,7 @@ fn everybody_learns_what_a_worker_does() {
     );
     assert!(play.assigned.divided("a", 5, None) && !play.assigned.divided("a", 1, None));
     assert_eq!(play.updates(), [("a".to_owned(), State::Running)]);
+
     // The statuses of a deleted connector are deleted, so nobody writes new ones.
     play.write(&ConfigRecord::Connector {
         name: "a".to_owned(),
@@ -188,10 +190,12 @@ fn a_failed_task_starts_again_after_a_pause() {
     play.assigned
         .failed(now, &id(0), 2, crate::Error::new("away").into());
     assert_eq!(play.updates(), [("a-0".to_owned(), State::Failed)]);
+
     let pause = play.assigned.next_tick(now).unwrap();
     assert_eq!(play.assigned.tick(now), []);
     assert_eq!(play.assigned.tick(now + pause), [start_task(0, 4)]);
     assert_eq!(play.updates(), [("a-0".to_owned(), State::Restarting)]);
+
     // By request, at once, and only what has failed.
     play.assigned
         .failed(now, &id(1), 3, crate::Error::new("away").into());

@@ -115,6 +115,7 @@ impl Group {
         if self.chance.is_one_of(4) {
             return self.write(&ConfigRecord::Connector { name, config: None });
         }
+
         let tasks = self.chance.below(6);
         self.write(&ConfigRecord::Connector {
             name: name.clone(),
@@ -130,6 +131,7 @@ impl Group {
                 config: BTreeMap::new(),
             });
         }
+
         self.write(&ConfigRecord::Commit {
             connector: name,
             tasks,
@@ -144,6 +146,7 @@ impl Group {
         if !self.workers.values().any(|worker| worker.id == self.leader) {
             self.leader.clone_from(&first.id);
         }
+
         self.generation += 1;
         let mut offers: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
         for (number, worker) in &mut self.workers {
@@ -157,6 +160,7 @@ impl Group {
                     .offers(self.best[number], &url, worker.configs.offset());
             offers.insert(worker.id.clone(), offered.into_iter().collect());
         }
+
         self.check();
         let protocol = self
             .workers
@@ -183,6 +187,7 @@ impl Group {
             leader: leader.id.clone(),
             members,
         };
+
         let mut told = leader.leader.decide(self.now, joined, &leader.configs);
         for worker in self.workers.values_mut() {
             let bytes = told.remove(&worker.id).unwrap().encode(protocol);
@@ -259,10 +264,12 @@ impl Group {
             }
             self.read(number, self.topic.len());
         }
+
         // The first round may still be about what was deleted, and the second about what was revoked then.
         for _ in 0..2 {
             self.rebalance();
         }
+
         for _ in 0..100 {
             let wishes: Vec<_> = (0..3).map(|number| self.step(number)).collect();
             if wishes.contains(&true) {
@@ -299,6 +306,7 @@ fn nothing_runs_twice_and_in_the_end_everything_runs() {
                 group.rebalance();
             }
         }
+
         group.settle();
         let running: BTreeSet<_> = group
             .workers
@@ -310,6 +318,7 @@ fn nothing_runs_twice_and_in_the_end_everything_runs() {
             configured(&group.workers[&0].configs),
             "seed {seed}"
         );
+
         for is_task in [false, true] {
             let count = |worker: &Worker| {
                 worker

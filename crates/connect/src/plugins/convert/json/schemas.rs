@@ -50,6 +50,7 @@ impl SchemaCache {
     ) -> Result<Option<Arc<Schema>>> {
         let buffer = reader.buffer();
         let start = reader.position();
+
         // An object ends with its brace, so the same bytes are the same value whatever follows.
         if let Some((text, schema)) = lock(&self.last)
             .as_ref()
@@ -58,6 +59,7 @@ impl SchemaCache {
             *reader = reader.at(start + text.len());
             return Ok(Some(Arc::clone(schema)));
         }
+
         let schema = self.read(buffer, reader.skip()?, defaults)?;
         let text = &buffer[start..reader.position()];
         if let Some(schema) = schema.as_ref().filter(|_| text.ends_with(b"}")) {
@@ -95,6 +97,7 @@ impl SchemaCache {
         if let Some((_, known)) = lock(&self.by_schema).get(&address) {
             return Ok(known.clone());
         }
+
         let mut json = Vec::new();
         write(
             &mut Writer::new(&mut json, &Dialect::CONNECT),
@@ -102,6 +105,7 @@ impl SchemaCache {
             None,
             encoder,
         )?;
+
         let json = Bytes::from(json);
         insert_bounded(
             &mut lock(&self.by_schema),
@@ -143,6 +147,7 @@ fn write(
         Kind::Float64 => out.string("double"),
         kind => out.string(&kind.name().to_ascii_lowercase()),
     }
+
     match schema.kind() {
         Kind::Array(items) => {
             member(out, "items");
@@ -162,20 +167,24 @@ fn write(
         }
         _ => {}
     }
+
     member(out, "optional");
     out.scalar(&schema.is_optional().into());
     if let Some(name) = schema.name() {
         member(out, "name");
         out.string(name);
     }
+
     if let Some(version) = schema.version() {
         member(out, "version");
         out.scalar(&version.into());
     }
+
     if let Some(doc) = schema.doc() {
         member(out, "doc");
         out.string(doc);
     }
+
     if !schema.parameters().is_empty() {
         member(out, "parameters");
         out.object(schema.parameters(), |out, (name, value)| -> Result<()> {
@@ -184,14 +193,17 @@ fn write(
             Ok(())
         })?;
     }
+
     if let Some(default) = schema.default() {
         member(out, "default");
         encoder.write(out, Some(schema), default)?;
     }
+
     if let Some(field) = field {
         member(out, "field");
         out.string(field);
     }
+
     out.raw("}");
     Ok(())
 }
@@ -238,6 +250,7 @@ fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
         Token::Null => return Ok(None),
         _ => return Err(no_type()),
     }
+
     let mut members = Members {
         reader,
         positions: Vec::new(),
@@ -246,6 +259,7 @@ fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
     while let Some(name) = inside.key(&mut first)? {
         members.positions.push((name, inside.skip()?.start));
     }
+
     let schema = match members.text("type").ok_or_else(no_type)?.as_str() {
         "boolean" => Schema::boolean(),
         "int8" => Schema::int8(),
@@ -281,6 +295,7 @@ fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
     let Token::Array = list.token()? else {
         return Err(no_fields());
     };
+
     let mut all = Schema::structure();
     let mut first = true;
     while list.element(&mut first)? {
@@ -297,6 +312,7 @@ fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
                 field.skip()?;
             }
         }
+
         let name =
             name.ok_or_else(|| Error::new("Struct schema's field name not specified properly"))?;
         let schema = read(&list.at(position), defaults)?;
@@ -316,6 +332,7 @@ fn with_details(mut schema: Schema, members: &Members<'_>, defaults: bool) -> Re
     if let Some(doc) = members.text("doc") {
         schema = schema.with_doc(doc);
     }
+
     if let Some(mut parameters) = members.reader("parameters")
         && let Token::Object = parameters.token()?
     {
@@ -327,6 +344,7 @@ fn with_details(mut schema: Schema, members: &Members<'_>, defaults: bool) -> Re
             schema = schema.with_parameter(name, value);
         }
     }
+
     if let Some(name) = members.text("name") {
         schema = schema.with_name(name);
     }

@@ -34,6 +34,7 @@ impl Encoder {
                 )),
             };
         }
+
         match (schema.logical(), schema.kind(), value) {
             (Some(Logical::Decimal { scale }), _, Value::Decimal(number))
                 if !self.numeric_decimals && schema.parameter("mainstem.json.number").is_none() =>
@@ -106,6 +107,7 @@ impl Encoder {
                 })
             });
         }
+
         out.object(entries, |out, (key, value)| {
             match key {
                 // The name of a member is a string whatever its schema says.

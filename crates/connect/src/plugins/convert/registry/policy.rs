@@ -163,6 +163,7 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
             "it chooses the schema for writing, and only with `auto.register.schemas=false`";
         notices.extend(has_id.then(|| Notice::new("use.schema.id", reason)));
     }
+
     // If the client's settings are invalid, creating the converter reports that.
     let client = registry::Config::read(
         settings

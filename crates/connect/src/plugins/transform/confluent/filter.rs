@@ -72,6 +72,7 @@ impl Transformation for Filter {
                 "Filter needs a struct or a map, but found a {found}; read JSON with JsonConverter"
             )));
         }
+
         let keeps = self
             .path
             .matches(data)?

@@ -51,6 +51,7 @@ impl HeaderToValue {
                 headers.len()
             )));
         }
+
         let target = |(header, field): (&String, &String)| Target {
             header: header.clone(),
             path: field.split('.').map(Text::from).collect(),
@@ -78,6 +79,7 @@ fn with_field(schema: &Schema, path: &[Text], field: &Arc<Schema>) -> Result<Arc
     let fields = schema.fields().ok_or_else(no_struct)?;
     let empty = Schema::structure().build()?.optional();
     let mut builder = Schema::structure();
+
     for old in fields {
         let own = if old.name == *name {
             with_field(&old.schema, rest, field)?
@@ -86,6 +88,7 @@ fn with_field(schema: &Schema, path: &[Text], field: &Arc<Schema>) -> Result<Arc
         };
         builder = builder.field(old.name.clone(), own);
     }
+
     if schema.field(name).is_none() {
         builder = builder.field(name.clone(), with_field(&empty, rest, field)?);
     }
@@ -135,6 +138,7 @@ impl Transformation for HeaderToValue {
                 )));
             }
         }
+
         for target in &mut self.targets {
             let Some(Data {
                 schema: field,
@@ -143,6 +147,7 @@ impl Transformation for HeaderToValue {
             else {
                 continue;
             };
+
             if let Some(schema) = &mut record.value.schema {
                 let field = field.unwrap_or_else(|| Schema::string().optional().into());
                 if target.field.as_ref() != Some(&field) {
@@ -155,6 +160,7 @@ impl Transformation for HeaderToValue {
                         .get(schema, || with_field(schema, &target.path, &field))?,
                 );
             }
+
             set(
                 &mut record.value.value,
                 record.value.schema.as_deref(),
@@ -162,6 +168,7 @@ impl Transformation for HeaderToValue {
                 value,
             );
         }
+
         if self.moves {
             record.headers.retain(|header| {
                 self.targets

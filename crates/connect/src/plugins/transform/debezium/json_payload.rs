@@ -89,18 +89,21 @@ impl Expansion {
                 None => fields.push((field, vec![value])),
             }
         }
+
         // Each object gets each field, so few bytes could become many values.
         if fields.len().saturating_mul(objects.len()) > MAX_VALUES {
             return Err(format!(
                 "the objects in `{name}` have too many different fields"
             ));
         }
+
         let mut builder = Schema::structure();
         for (field, values) in fields {
             if let Some(schema) = self.schema(&format!("{name}.{field}"), &values)? {
                 builder = builder.field(field, schema);
             }
         }
+
         Ok(builder
             .build()
             .map_err(|error| error.to_string())?

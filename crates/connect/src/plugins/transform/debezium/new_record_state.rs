@@ -70,6 +70,7 @@ pub(super) fn definition() -> ConfigDef {
             "Whether a null field that has a default value gets that value when deletes are rewritten.",
         ),
     ];
+
     let policy = Policy::new()
         .refuse(
             ["drop.fields.header.name"],
@@ -102,6 +103,7 @@ pub(super) fn old_definition() -> ConfigDef {
         ),
         flag("drop.tombstones", true, "Whether tombstones are dropped."),
     ];
+
     let policy = Policy::new().refuse_unless(
         "operation.header",
         &["false"],
@@ -204,6 +206,7 @@ impl NewRecordState {
             .iter()
             .filter_map(|it| Some((it.name.clone(), it.find(event)?.1.clone())));
         let added = deleted.into_iter().chain(added);
+
         match (
             std::mem::take(&mut row.value),
             row.schema.as_mut().zip(event.schema.as_ref()),
@@ -216,6 +219,7 @@ impl NewRecordState {
                         .zip(&mut values)
                         .for_each(|(field, value)| replace_with_default(field, value));
                 }
+
                 values.extend(added.map(|(_, value)| value));
                 let extended = self.schemas.get(event_schema, || {
                     let mut builder =
@@ -260,6 +264,7 @@ impl Addition {
             }
             None => (Some("source"), path),
         };
+
         let name = format!(
             "{prefix}{}",
             alias.map_or_else(|| path.replace('.', "_"), str::to_owned)
@@ -308,6 +313,7 @@ impl Transformation for NewRecordState {
             record.headers.extend(operations.map(header));
             return Ok(self.keeps_tombstones.then_some(record));
         }
+
         if !is_envelope(&record.value) {
             return Ok(Some(record));
         }
@@ -324,8 +330,10 @@ impl Transformation for NewRecordState {
                 });
             }
         }
+
         let is_delete = event.get("after").is_none_or(|after| after.value.is_null());
         let name = if is_delete { "before" } else { "after" };
+
         // An addition can name a field of the row.
         let is_needed = self
             .fields
@@ -339,17 +347,20 @@ impl Transformation for NewRecordState {
         if row.value.is_null() || is_delete && self.delete == Delete::Drop {
             return Ok(None);
         }
+
         let topic = row
             .get(&self.topic_field)
             .and_then(|field| field.value.as_str());
         if let Some(topic) = topic.filter(|topic| !topic.trim().is_empty()) {
             record.topic = topic.into();
         }
+
         match self.delete {
             Delete::Null if is_delete => row.value = Value::Null,
             Delete::Tombstone if is_delete => row = Data::null(),
             _ => self.extend(&mut row, &event, is_delete)?,
         }
+
         Ok(Some(Record {
             value: row,
             ..record

@@ -93,6 +93,7 @@ pub(super) fn definition() -> ConfigDef {
             "An update is dropped and logged (`warn`, `error`), or is `fatal`.",
         ),
     ];
+
     let policy = Policy::new()
         .without_effect(
             ["table.field.event.type"],
@@ -153,6 +154,7 @@ impl EventRouter {
                 parts.next().unwrap_or(column).to_owned(),
             ))
         };
+
         let keeps = |key| !config.string(key).eq_ignore_ascii_case("ignore");
         Ok(Self {
             additions: config
@@ -184,6 +186,7 @@ impl EventRouter {
         if self.config.string(KEY).is_empty() {
             return Ok(None);
         }
+
         let time = self.column(row, KEY)?;
         match (time.value, time.schema.and_then(|schema| schema.name())) {
             (Value::Null, _) => Ok(None),
@@ -223,6 +226,7 @@ impl EventRouter {
                 fields.into_iter().map(|(name, data)| (name, data.value)),
             )));
         };
+
         let name = match schema.name().and_then(|name| name.rsplit_once('.')) {
             Some((table, last)) => format!("{table}.{route}.{last}"),
             None => route.to_owned(),
@@ -234,6 +238,7 @@ impl EventRouter {
         };
         let mut builder = Schema::structure();
         let mut values = Vec::new();
+
         for (name, Data { schema, value }) in fields {
             builder = builder.field(
                 name,
@@ -241,6 +246,7 @@ impl EventRouter {
             );
             values.push(value);
         }
+
         Ok(Data::new(
             builder.build()?.with_name(name).with_version(version),
             Value::Struct(values.into()),
@@ -304,6 +310,7 @@ impl Transformation for EventRouter {
             Some("u") => return self.refuse_update(&record).map(|()| None),
             _ => return Ok(None),
         }
+
         let row = take_field(&mut record.value, "after");
         let time = record
             .value
@@ -314,6 +321,7 @@ impl Transformation for EventRouter {
             key: "id".into(),
             value: self.column(&row, "table.field.event.id")?.to_data(),
         });
+
         let mut beside = Vec::new();
         let may_be_missing = self
             .config
@@ -334,6 +342,7 @@ impl Transformation for EventRouter {
                 Place::Partition => record.partition = integer(field)?,
             }
         }
+
         let route = self.column(&row, "route.by.field")?.value.as_str();
         let route = route.ok_or_else(|| {
             Error::new("the column in route.by.field has no text in this outbox row")

@@ -41,6 +41,7 @@ pub(super) fn definition(key_field: &str) -> ConfigDef {
             "The value of the field, with the groups of that expression.",
         ),
     ];
+
     let policy = Policy::new()
         .without_effect(
             ["logical.table.cache.size"],
@@ -81,6 +82,7 @@ impl TableRouter {
                 "key.field.replacement must be set beside key.field.regex",
             ));
         }
+
         Ok(Self {
             topics: Renaming::new(
                 config.string("topic.regex"),
@@ -158,6 +160,7 @@ impl Route {
                     },
                 );
             }
+
             Ok(builder
                 .build_like(schema)?
                 .with_name(format!("{}.Envelope", self.topic))
@@ -177,14 +180,17 @@ impl Transformation for TableRouter {
             self.routes
                 .insert(Arc::clone(&record.topic), self.route(&record.topic)?);
         }
+
         let Some(Some(route)) = self.routes.get_mut(&record.topic) else {
             return Ok(Some(record));
         };
         route.change_key(&mut record.key, self.key_field.as_ref())?;
+
         let is_event = is_envelope(&record.value);
         if let Some(schema) = record.value.schema.as_mut().filter(|_| is_event) {
             route.rename(schema)?;
         }
+
         Ok(Some(Record {
             topic: Arc::clone(&route.topic),
             ..record

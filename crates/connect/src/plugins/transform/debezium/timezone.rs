@@ -60,6 +60,7 @@ impl TimezoneConverter {
                 "include.list and exclude.list are both set; remove one",
             ));
         }
+
         // A scope also holds for the items behind it.
         let mut scope = "";
         let mut rules = Vec::new();
@@ -77,6 +78,7 @@ impl TimezoneConverter {
                 field,
             });
         }
+
         Ok(Self {
             zone,
             rules,
@@ -95,6 +97,7 @@ impl TimezoneConverter {
                 .checked_mul(per_second)?
                 .checked_add(number.rem_euclid(per_second))
         };
+
         let shown = |instant: Timestamp, offset: Offset| {
             instant
                 .display_with_offset(offset)
@@ -167,6 +170,7 @@ impl Transformation for TimezoneConverter {
                 || rule.scope != "topic" && Some(&*rule.name) == table
         };
         let rules: Vec<_> = self.rules.iter().filter(applies).collect();
+
         let (Some(parts), Value::Struct(values)) = (
             record.value.schema.as_ref().and_then(|it| it.fields()),
             &mut record.value.value,
@@ -175,6 +179,7 @@ impl Transformation for TimezoneConverter {
                 "only its schema says which fields of an event are times; use a converter that has schemas",
             ));
         };
+
         for (part, values) in parts.iter().zip(values) {
             let (Some(fields), Value::Struct(values)) = (part.schema.fields(), values) else {
                 continue;

@@ -77,6 +77,7 @@ impl Transformation for Debezium {
         if event.value.is_null() {
             return Ok(Some(record));
         }
+
         let (operation, mut row) = match text(event, "op")? {
             "d" => ("D", field(event, "before")?.to_data()),
             "u" => ("U", field(event, "after")?.to_data()),
@@ -87,6 +88,7 @@ impl Transformation for Debezium {
             ),
             _ => ("I", field(event, "after")?.to_data()),
         };
+
         let source = field(event, "source")?;
         let database = text(source, "schema").or_else(|_| text(source, "db"))?;
         let table =
@@ -105,6 +107,7 @@ impl Transformation for Debezium {
                 .into(),
         ];
         values.extend(self.follow_key(&record.key, &row));
+
         let change = child_of(&row, &self.schema, values);
         self.appender
             .append(&mut row, vec![(FIELD.into(), change)])?;
@@ -114,6 +117,7 @@ impl Transformation for Debezium {
                 value: source.to_data(),
             });
         }
+
         Ok(Some(Record {
             value: row,
             ..record
@@ -148,21 +152,25 @@ impl Transformation for Dms {
         if event.value.is_null() {
             return Ok(Some(record));
         }
+
         if event.schema.is_some() {
             return Err(Error::new(
                 "DmsTransform needs plain JSON; use JsonConverter with schemas.enable=false",
             ));
         }
+
         let metadata = field(event, "metadata")?;
         if let operation @ ("truncate-table" | "drop-table") = text(metadata, "operation")? {
             return Err(Error::new(format!(
                 "the event {operation} cannot become a row; empty the table with a query engine, and skip the record"
             )));
         }
+
         // A control record has no row.
         let Ok(mut row) = field(event, "data").map(View::to_data) else {
             return Ok(None);
         };
+
         let operation = match text(metadata, "operation")? {
             "update" => "U",
             "delete" => "D",

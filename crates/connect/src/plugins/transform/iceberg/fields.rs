@@ -57,6 +57,7 @@ impl Transformation for CopyValue {
                 )));
             }
         };
+
         if self.appender.replaces_null && copy.value.is_null() {
             copy.value = copy
                 .schema
@@ -65,6 +66,7 @@ impl Transformation for CopyValue {
                 .cloned()
                 .unwrap_or_default();
         }
+
         self.appender
             .append(data, vec![(self.target.clone(), copy)])?;
         Ok(Some(record))
@@ -111,6 +113,7 @@ impl Metadata {
             ("timestamp", Schema::int64().optional()),
         ];
         let mut all = Schema::structure();
+
         for (field, schema) in fields
             .into_iter()
             .chain(external.map(|field| (field, Schema::string())))
@@ -124,6 +127,7 @@ impl Metadata {
                 schema,
             );
         }
+
         Ok(Self {
             parent: is_nested.then(|| name.into()),
             schema: all.build()?.into(),
@@ -152,6 +156,7 @@ impl Transformation for Metadata {
             record.timestamp.into(),
         ];
         values.extend(self.constant.clone());
+
         let added = match &self.parent {
             Some(name) => vec![(name.clone(), child_of(&record.value, &self.schema, values))],
             None => {

@@ -50,6 +50,7 @@ impl Transformation for JsonToMap {
                 ));
             }
         };
+
         // This dialect has the lowest maximum depth, which bounds the recursion.
         let mut reader = Reader::from_text(text, &Dialect::SQL);
         let root = parse(&mut reader).and_then(|root| reader.finish().map(|()| root));
@@ -65,12 +66,14 @@ impl Transformation for JsonToMap {
                 .filter_map(|(name, value)| Some((name.as_str()?, schema_of(value)?, value)))
                 .collect()
         };
+
         let mut all = Schema::structure();
         let mut values = Vec::new();
         for (name, schema, value) in fields {
             values.push(convert(value, &schema));
             all = all.field(name, schema.optional());
         }
+
         Ok(Some(Record {
             value: Data::new(all.build()?, Value::Struct(values.into())),
             ..record
@@ -111,6 +114,7 @@ fn number(text: &str) -> Option<Value> {
             .filter(|number: &f64| number.is_finite())
             .map(Value::Float64);
     }
+
     let integer = text
         .parse()
         .map(Value::Int32)
@@ -156,6 +160,7 @@ fn item_schema(items: &[Value]) -> Option<Schema> {
     {
         return Some(Schema::string());
     }
+
     let schema = schema_of(first);
     match first {
         Value::Map(_) => Some(map_schema(true)),

@@ -188,6 +188,7 @@ fn cell(value: Value, kind: &Kind, zero: ZeroDay) -> Cell {
                     return Cell::Text(format!("{year:04}-{month:02}-{day:02}").into());
                 }
             };
+
             let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
             let at = i64::from(days) * DAY + seconds * 1_000_000 + i64::from(micros);
             match kind {

@@ -25,6 +25,7 @@ impl Server {
         if seconds.is_empty() {
             return self.execute(sql, row).await;
         }
+
         let offsets = if self.is_in_utc {
             Some(HashMap::new())
         } else {
@@ -41,6 +42,7 @@ impl Server {
         if offsets.is_some() {
             return self.execute(sql, &row).await;
         }
+
         self.run("SET @mainstem_time_zone = @@time_zone, time_zone = '+00:00'")
             .await?;
         let executed = self.execute(sql, &row).await;

@@ -42,6 +42,7 @@ pub(super) async fn connect(address: &Address, max_packet: Option<usize>) -> Res
         SslMode::VerifyIdentity | SslMode::VerifyCa => Verification::Issuer,
         _ => Verification::None,
     };
+
     let tls = Tls::new(
         verification,
         address
@@ -49,6 +50,7 @@ pub(super) async fn connect(address: &Address, max_packet: Option<usize>) -> Res
             .or(address.parameter("sslCa")),
         None,
     )?;
+
     let millis = address
         .parameter("connectTimeout")
         .and_then(|text| text.parse().ok());
@@ -89,6 +91,7 @@ async fn connect_to(
         .prefer_socket(false)
         .client_found_rows(true)
         .setup(setup(address));
+
     let log_in = async {
         // The driver panics at a plug-in that it was built without.
         let unknown = |_| {
@@ -103,6 +106,7 @@ async fn connect_to(
             .map_err(unknown)?;
         connected.map_err(|error| explain(&error, &address.to_string()))
     };
+
     match tunnel {
         Some(tunnel) => {
             let carry = async { tunnel.run(&host.0, tls).await.map_err(unreachable) };
@@ -123,6 +127,7 @@ fn setup(address: &Address) -> Vec<String> {
             .parameter(name)
             .filter(|text| !text.trim().is_empty())
     };
+
     // A server can ignore the character set of the handshake.
     let mut statements = vec!["SET NAMES utf8mb4".to_owned()];
     statements.extend(
@@ -148,10 +153,12 @@ fn ssl_mode(address: &Address) -> Result<SslMode, Error> {
         None if address.flag("requireSSL") == Some(true) => SslMode::Required,
         None => SslMode::Preferred,
     };
+
     // To MariaDB's driver, `useSsl` means that TLS is required and verified. To MySQL's, it only means that TLS may be used.
     if !address.is_mariadb || address.flag("useSSL") != Some(true) {
         return Ok(mode);
     }
+
     let trusts = address.flag("trustServerCertificate") == Some(true);
     Ok(mode.max(if trusts {
         SslMode::Required

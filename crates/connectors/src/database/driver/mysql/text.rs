@@ -147,6 +147,7 @@ impl TextSession {
                     .with_gtid_set(servers.iter().map(of_server).collect::<Vec<_>>())
             }
         };
+
         let stream = client
             .get_binlog_stream(request)
             .await
@@ -174,6 +175,7 @@ async fn fetch(
             .map(|column| column.name_str().into_owned())
             .collect(),
     );
+
     let mut part = Vec::new();
     let mut bytes = 0;
     while let Some(row) = result.next().await? {
@@ -184,12 +186,14 @@ async fn fetch(
                 None
             }
         };
+
         let row: TextRow = row.unwrap().into_iter().map(text).collect();
         bytes += row
             .iter()
             .map(|value| 32 + value.as_ref().map_or(0, Bytes::len))
             .sum::<usize>();
         part.push(row);
+
         if bytes >= PART_BYTES {
             bytes = 0;
             if parts.send(Ok(std::mem::take(&mut part))).await.is_err() {
@@ -197,6 +201,7 @@ async fn fetch(
             }
         }
     }
+
     if !part.is_empty() {
         let _ = parts.send(Ok(part)).await;
     }

@@ -37,6 +37,7 @@ impl Tunnel {
     pub(super) async fn open(host: &(String, u16)) -> io::Result<Option<Self>> {
         let mut server = dial(host).await?;
         let (_, greeting) = read(&mut server).await?;
+
         // The capabilities follow the version, the id of the connection, and nine bytes of the nonce.
         let capabilities = greeting
             .iter()
@@ -45,6 +46,7 @@ impl Tunnel {
         if greeting.first() != Some(&ERROR) && capabilities.is_none_or(|byte| byte & SSL == 0) {
             return Ok(None);
         }
+
         let name = format!("mainstem-{:016x}", rand::random::<u64>());
         let listener = PrivateListener::bind(&name).map_err(|error| match error.kind() {
             io::ErrorKind::Unsupported => io::Error::other(UNSUPPORTED),
@@ -75,12 +77,14 @@ impl Tunnel {
         if greeting.first() == Some(&ERROR) {
             return Ok(());
         }
+
         let (_, mut response) = read(&mut client).await?;
         let request = response
             .get_mut(..SSL_REQUEST_BYTES)
             .ok_or(io::ErrorKind::InvalidData)?;
         request[1] |= SSL;
         write(&mut server, 1, request).await?;
+
         let mut server = tls.connect(host, server).await?;
         write(&mut server, 2, &response).await?;
         authenticate(&mut client, &mut server).await?;

@@ -67,6 +67,7 @@ fn binary<'a>(id: u32, cells: impl ExactSizeIterator<Item = &'a Cell>) -> Option
     for number in [1, 1, id, u32::try_from(cells.len()).ok()?, 1] {
         out.put_u32(number);
     }
+
     for cell in cells {
         let mut put = |bytes: &[u8]| {
             out.put_i32(i32::try_from(bytes.len()).ok()?);
@@ -114,6 +115,7 @@ fn text<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<u8> {
             out.extend_from_slice(b"NULL");
             continue;
         }
+
         element.clear();
         write!(element, "{cell}").expect("a string takes any text");
         out.push(b'"');
@@ -125,6 +127,7 @@ fn text<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<u8> {
         }
         out.push(b'"');
     }
+
     out.push(b'}');
     out
 }

@@ -66,6 +66,7 @@ impl Types {
             else {
                 continue;
             };
+
             let element = u32::try_from(*element).ok().and_then(|id| built_in(id, -1));
             let kind = match element {
                 _ if *is_text => Kind::String,
@@ -191,6 +192,7 @@ fn numeric(raw: &[u8]) -> Option<Cell> {
         0xf000 => return Some(Cell::Text("-Infinity".into())),
         _ => return Some(Cell::Text("NaN".into())),
     };
+
     let digits = numbers;
     let fraction = 4 * (i32::try_from(digits.len()).ok()? - 1 - i32::from(weight));
     let small = digits.clone().try_fold(0_i128, |sum, digit| {
@@ -232,6 +234,7 @@ mod tests {
         check(&[1, 1, 0, 0, 3], "30000");
         check(&[1, 0xffff, 0, 4, 7], "0.0007");
         check(&[0, 0, 0xc000, 0], "NaN");
+
         let mut long = vec![12, 11, 0, 0];
         long.extend([9999; 12]);
         check(&long, &"9".repeat(48));

@@ -34,6 +34,7 @@ pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<S
             .ok()
             .filter(|seconds| *seconds > 0)
     };
+
     let limit = Duration::from_secs(
         seconds("connectTimeout")
             .or(seconds("loginTimeout"))
@@ -43,6 +44,7 @@ pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<S
     if address.flag("loadBalanceHosts") == Some(true) {
         hosts.shuffle(&mut rand::rng());
     }
+
     let place = address.to_string();
     let mut outcome = Err(Error::unreachable(&place, "the URL names no server"));
     for host in &hosts {
@@ -59,12 +61,14 @@ pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<S
                 wants_primary.is_none() || wants_primary == Some(is_primary(&mut session).await?);
             Ok((session, fits))
         };
+
         let late = |_| {
             Err(Error::unreachable(
                 &place,
                 format!("no response in {limit:?}"),
             ))
         };
+
         match timeout(limit, attempt).await.unwrap_or_else(late) {
             Ok((session, true)) => return Ok(session),
             _ if outcome.is_ok() => {}
@@ -138,6 +142,7 @@ fn encryption(address: &Address) -> Result<(&'static [bool], Tls), Error> {
             )));
         }
     };
+
     let identity = address
         .parameter("sslcert")
         .zip(address.parameter("sslkey"));
@@ -185,6 +190,7 @@ impl Login<'_> {
                     ));
                 }
             }
+
             let plain: Stream = Box::new(socket);
             Ok((plain, false))
         };
@@ -199,12 +205,14 @@ impl Login<'_> {
         let user = address.user.clone().or_else(|| std::env::var("USER").ok());
         let user = user.ok_or_else(|| failed(io::Error::other("no user is set")))?;
         let mut options = address.parameter("options").unwrap_or_default().to_owned();
+
         if let Some(schema) = address.parameter("currentSchema") {
             options += &format!(
                 " -c search_path={}",
                 schema.replace('\\', "\\\\").replace(' ', "\\ ")
             );
         }
+
         let parameters = [
             ("user", user.as_str()),
             ("database", &address.database),
@@ -219,12 +227,14 @@ impl Login<'_> {
                 if self.is_replication { "database" } else { "" },
             ),
         ];
+
         let mut session = Session::new(stream, address.to_string());
         // A pooler refuses even empty options.
         let parameters = parameters
             .into_iter()
             .filter(|(_, value)| !value.is_empty());
         frontend::startup_message(parameters, &mut session.requests).map_err(failed)?;
+
         let mut authentication = Authentication {
             user: &user,
             password: address.password.as_deref(),
@@ -279,6 +289,7 @@ impl Authentication<'_> {
         const SASL_FINAL: i32 = 12;
         let missing = || io::Error::other("the server asks for a password, and none is set");
         let password = self.password.map(str::as_bytes).ok_or_else(missing);
+
         match (request.try_get_i32()?, &mut self.scram) {
             (OK, _) => Ok(()),
             (CLEARTEXT, None) => frontend::password_message(password?, response),

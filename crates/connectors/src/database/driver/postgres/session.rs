@@ -173,6 +173,7 @@ impl Session {
     pub(super) async fn run(&mut self) -> Result<Vec<ResultSet>, Error> {
         frontend::sync(&mut self.requests);
         let (requests, Self { reader, writer, .. }) = (self.requests.split(), self);
+
         // The server stops reading when nobody reads its notices. If it has closed the connection, its last message says why.
         let send = async { drop(write(writer, &requests).await) };
         let receive = async {
@@ -245,6 +246,7 @@ impl Reader {
                     return Ok((kind, self.buffer.split_to(length - 4).freeze()));
                 }
             }
+
             self.buffer.reserve(READ_BYTES);
             match self.stream.read_buf(&mut self.buffer).await {
                 Ok(0) => {
@@ -273,6 +275,7 @@ impl Reader {
                 }
                 (Err(error), None) => return Err(error),
             };
+
             match kind {
                 b'E' => failure = Some(error(&body)),
                 b'Z' => return failure.map_or(Ok(Event::Ready), Err),
@@ -353,6 +356,7 @@ pub(super) fn error(body: &[u8]) -> Error {
         // Triggers raise any other state.
         _ => Error::class_of_state(&state).unwrap_or(ErrorClass::Data),
     };
+
     let detail = field(b'D')
         .map(|detail| format!(": {detail}"))
         .unwrap_or_default();
@@ -377,6 +381,7 @@ mod tests {
             (&*field.name, field.origin, field.type_id, field.modifier),
             ("id", (7, 2), 23, -1)
         );
+
         let values = b"\0\x02\xff\xff\xff\xff\0\0\0\x01a";
         let row = |body| DataRow::new(body).map(|row| row.values());
         assert_eq!(

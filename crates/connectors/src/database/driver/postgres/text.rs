@@ -84,6 +84,7 @@ impl TextSession {
                 _ => {}
             }
         }
+
         let (sender, batches) = mpsc::channel(2);
         let (confirmed, wanted) = watch::channel(0);
         tokio::spawn(async move {
@@ -167,6 +168,7 @@ async fn pump(
                 }
             }
         }
+
         let lsn = *confirmed.borrow_and_update();
         write_status(session, lsn);
         session.send().await?;
@@ -193,6 +195,7 @@ fn collect(
             b'c' | b'C' | b'Z' => return Err(Error::abandoned()),
             _ => {}
         }
+
         next = if bytes < MAX_BATCH_BYTES {
             session.message().now_or_never().transpose()?
         } else {

@@ -40,6 +40,7 @@ fn check(paging: &Paging, responses: &[&str], expected: &str) -> Position {
         ));
         position = paging.resume(&batch.end.to_offset()).unwrap();
     }
+
     assert_eq!(found.join(" "), expected);
     position
 }
@@ -119,6 +120,7 @@ fn no_stall_is_silent() {
     );
     check(&paging(Mode::Count), &[r#"{"d":[1,2]}"#; 2], "12@2 12@4?");
     check(&cursor(), &[r#"{"d":[1],"n":"b"}"#; 3], "1@b 1@b @b?");
+
     let pages = paging(Mode::PageNumber);
     let [mut first, second] = [br#"{"d":[1]}"#; 2].map(|body| pages.page(body, None).unwrap());
     first.link("1".to_owned(), &second);

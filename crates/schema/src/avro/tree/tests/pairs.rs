@@ -103,6 +103,7 @@ impl Generator {
                 return (short.unwrap_or(&full).into(), default);
             }
         };
+
         if type_.is_object() {
             add_properties(dice, &mut type_);
         }
@@ -123,11 +124,13 @@ impl Generator {
                 branches.push(branch);
             }
         }
+
         match dice.roll(5, 4) {
             0 => {}
             1 => branches.push(("null".into(), Some(Json::Null))),
             _ => branches.insert(0, ("null".into(), Some(Json::Null))),
         }
+
         (
             branches.iter().map(|(type_, _)| type_.clone()).collect(),
             branches[0].1.clone(),
@@ -150,6 +153,7 @@ impl Generator {
                 .chain([format!("{stem}x")])
                 .collect::<Vec<_>>(),
         );
+
         let namespace = dice.pick(7, &[outer, outer, outer, "a", "a.b", ""]);
         let full = if namespace.is_empty() {
             short.clone()
@@ -164,6 +168,7 @@ impl Generator {
         if dice.roll(9, 3) == 0 {
             type_["aliases"] = json!([dice.pick(20, &["z.Z", "Z"]), stem, format!("a.{stem}x")]);
         }
+
         let index = self.names.len();
         // A type without a namespace cannot be named from inside one before its definition has ended.
         self.names.push((
@@ -174,6 +179,7 @@ impl Generator {
             },
             None,
         ));
+
         let (keyword, default) = match kind {
             0 => ("record", self.fields(dice, namespace, depth, &mut type_)),
             4 => {
@@ -216,6 +222,7 @@ impl Generator {
             };
             let name = format!("f{index}{suffix}");
             let mut field = json!({"type": type_, "name": name});
+
             match (dice.roll(3, 60), &default) {
                 (0, _) => {
                     field["default"] =
@@ -224,6 +231,7 @@ impl Generator {
                 (1..35, Some(default)) => field["default"] = default.clone(),
                 _ => {}
             }
+
             if dice.roll(5, 3) == 0 {
                 field["aliases"] = json!([if suffix.is_empty() {
                     format!("f{index}_new")
@@ -231,6 +239,7 @@ impl Generator {
                     format!("f{index}")
                 }]);
             }
+
             if dice.roll(6, 8) == 0 {
                 field["order"] = dice.pick(7, &["ascending", "DESCENDING", "ignore"]).into();
             }
@@ -241,12 +250,14 @@ impl Generator {
                 all
             });
         }
+
         if dice.roll(24, 5) == 0 {
             // Only what names no other type can move without being used before its definition.
             fields.sort_by_key(|field| {
                 !["int", "string", "double"].contains(&field["type"].as_str().unwrap_or_default())
             });
         }
+
         record["fields"] = fields.into();
         defaults
     }
@@ -266,6 +277,7 @@ fn primitive(dice: Dice) -> (Json, Option<Json>) {
             ("boolean", json!(true)),
         ],
     );
+
     let type_ = match (dice.roll(51, 5), keyword) {
         (0, _) => json!({"type": keyword}),
         (1, "int") => json!({"logicalType": "date", "type": "int"}),

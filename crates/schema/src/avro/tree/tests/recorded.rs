@@ -68,6 +68,7 @@ fn answers(case: &Case) -> [String; 4] {
     let (Some(reader), Some(writer)) = (reader, writer) else {
         return answers;
     };
+
     let found = reader.incompatibilities(&writer);
     answers[2] = found
         .iter()
@@ -77,6 +78,7 @@ fn answers(case: &Case) -> [String; 4] {
     if case.number == CASE_WITH_A_LOST_PATH {
         answers[2] = answers[2].replace("/fields/2/type/fields/2/type/values", "/");
     }
+
     if let Some(record) = case.record.as_ref().filter(|_| found.is_empty()) {
         let mut bytes = Vec::new();
         let translated = Resolver::new(&reader, writer)
@@ -123,6 +125,7 @@ fn answers_are_those_of_java() {
         );
         resolved += usize::from(answers[3] != "-");
     }
+
     assert!(
         kinds.len() == 6 && resolved > 500,
         "the cases are too few: {kinds:?}, {resolved} records"
@@ -149,6 +152,7 @@ fn texts_and_json_lead_back() {
             "{}",
             case.writer
         );
+
         if let Some(record) = &case.record {
             let mut json = String::new();
             let mut bytes = Vec::new();
@@ -177,6 +181,7 @@ fn java_is_asked_again() {
         )
     };
     fs::write(&questions, cases.iter().map(line).collect::<String>()).unwrap();
+
     let mut java = Command::new("java");
     java.args([
         "-XX:TieredStopAtLevel=1",
@@ -188,6 +193,7 @@ fn java_is_asked_again() {
     java.arg(package.join("../../interop/schemas/AvroJudge.java"))
         .args([&questions, &replies]);
     assert!(java.status().unwrap().success());
+
     let replies = fs::read_to_string(replies).unwrap();
     let replies: Vec<Vec<&str>> = replies
         .lines()
@@ -198,6 +204,7 @@ fn java_is_asked_again() {
         .map(|answers| hashed(answers) + "\n")
         .collect();
     fs::write(package.join("src/avro/tree/tests/answers.txt"), recorded).unwrap();
+
     let mut different = 0;
     for (case, java) in cases.iter().zip(&replies) {
         if let Some((ours, java)) = answers(case)

@@ -25,6 +25,7 @@ fn judge(case: &Json) -> Option<String> {
     if let Err(error) = writer.validate().and(reader.validate()) {
         return Some(error.to_string());
     }
+
     let changes = reader.changes(&writer, Policy::Strict, true).unwrap();
     let mut found: Vec<String> = changes
         .list
@@ -33,6 +34,7 @@ fn judge(case: &Json) -> Option<String> {
         .collect();
     let expected = case.get("changes").unwrap().as_array().unwrap().iter();
     let mut expected: Vec<&str> = expected.map(|it| it.as_str().unwrap()).collect();
+
     // Confluent's order is that of Java's hash tables.
     found.sort_unstable();
     expected.sort_unstable();
@@ -45,6 +47,7 @@ fn judge(case: &Json) -> Option<String> {
             .as_bool()
             .unwrap()
     };
+
     let is_right =
         found == expected && verdicts == ["compatible", "compatible_lenient"].map(verdict);
     (!is_right).then(|| format!("{found:?} and {verdicts:?}; expected {expected:?}"))
@@ -61,6 +64,7 @@ fn json_schemas_differ_as_confluent_says() {
         std::env::var_os("MAINSTEM_SHARED").map_or_else(|| root.join("../shared"), PathBuf::from);
     let mut count = 0;
     let mut failures = Vec::new();
+
     for file in shared
         .join("registry-conformance/json-schema")
         .read_dir()
@@ -80,6 +84,7 @@ fn json_schemas_differ_as_confluent_says() {
             count += 1;
         }
     }
+
     assert!(
         count >= 263 && failures.is_empty(),
         "{} of {count} cases fail:\n{}",

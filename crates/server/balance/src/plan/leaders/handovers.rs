@@ -32,6 +32,7 @@ impl Handovers {
         else {
             return;
         };
+
         // An election must be possible at once if the leader has to leave.
         let is_urgent = planned
             .brokers()

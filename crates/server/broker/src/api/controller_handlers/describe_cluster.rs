@@ -29,6 +29,7 @@ pub(super) fn handle(
             ..Default::default()
         };
     }
+
     let quorum = voter(context).describe();
     let controllers = quorum.voters.iter().filter_map(|voter| {
         let endpoint = leader::endpoint(context, &voter.endpoints)?;

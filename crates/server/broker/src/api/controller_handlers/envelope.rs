@@ -45,6 +45,7 @@ pub(super) async fn handle(context: &RequestContext, request: EnvelopeRequest) -
     } else {
         forwarded(context, request).await
     };
+
     match answered {
         Ok(response) => EnvelopeResponse {
             response_data: Some(response),
@@ -67,6 +68,7 @@ async fn from_controller(context: &RequestContext, message: Bytes) -> Result<Byt
     if !is_mainstem {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
     let voter = voter(context);
     voter.answer(message).await.map_err(|error| {
         if voter.is_news(&error.to_string()) {
@@ -95,6 +97,7 @@ async fn forwarded(
     if !voter(envelope).is_leader() {
         return Err(ErrorCode::NOT_CONTROLLER);
     }
+
     let context = &RequestContext {
         connection: envelope.connection.clone(),
         header,
@@ -103,6 +106,7 @@ async fn forwarded(
     if let Some(loading) = rules::loading(context) {
         loading.await;
     }
+
     match key {
         ApiKey::DescribeQuorum => {
             answer(context, reader, async |request| {

@@ -42,12 +42,14 @@ pub(super) async fn handle(context: &RequestContext, request: FetchRequest) -> F
     {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
+
     let [topic] = &request.topics[..] else {
         return refuse(ErrorCode::INVALID_REQUEST);
     };
     let [wanted] = &topic.partitions[..] else {
         return refuse(ErrorCode::INVALID_REQUEST);
     };
+
     let is_metadata = match context.version() {
         TOPIC_IDS.. => topic.topic_id == METADATA_TOPIC_ID,
         _ => *topic.topic == *METADATA_TOPIC,
@@ -115,12 +117,14 @@ async fn read(
     let sent = LeaderEpoch(wanted.current_leader_epoch);
     let wait =
         Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
+
     // A broker that has lost the leader learns of the next one as soon as it is elected.
     let started = tokio::time::Instant::now();
     quorum.wait_for_election(wait).await;
     if let Err(code) = leader::check(context, &quorum.quorum_leader(), sent) {
         return refused(0, code);
     }
+
     note_reader(quorum, request, wanted);
     let position = LogPosition {
         offset: Offset(wanted.fetch_offset),
@@ -148,6 +152,7 @@ async fn read(
             return refused(0, ErrorCode::KAFKA_STORAGE_ERROR);
         }
     };
+
     let partition = PartitionData {
         high_watermark: high_watermark.0,
         log_start_offset: log_start_offset.0,

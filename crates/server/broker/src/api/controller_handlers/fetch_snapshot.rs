@@ -32,12 +32,14 @@ pub(super) async fn handle(
     {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
+
     let [topic] = &request.topics[..] else {
         return refuse(ErrorCode::INVALID_REQUEST);
     };
     let [wanted] = &topic.partitions[..] else {
         return refuse(ErrorCode::INVALID_REQUEST);
     };
+
     let room = usize::try_from(request.max_bytes)
         .unwrap_or(0)
         .min(MAX_BYTES);
@@ -61,6 +63,7 @@ pub(super) async fn handle(
         position: wanted.position,
         ..Default::default()
     };
+
     let partition = match read {
         Ok(SnapshotBytes { size, bytes }) => response::PartitionSnapshot {
             size: size.cast_signed(),
@@ -72,6 +75,7 @@ pub(super) async fn handle(
             ..answered
         },
     };
+
     let endpoint = address.map(|(id, host, port)| response::NodeEndpoint {
         node_id: id.0,
         host,
@@ -98,6 +102,7 @@ async fn read(
         &quorum.quorum_leader(),
         LeaderEpoch(wanted.current_leader_epoch),
     )?;
+
     let end_offset = Offset(wanted.snapshot_id.end_offset);
     let epoch = LeaderEpoch(wanted.snapshot_id.epoch);
     let position = u64::try_from(wanted.position).map_err(|_| ErrorCode::POSITION_OUT_OF_RANGE)?;

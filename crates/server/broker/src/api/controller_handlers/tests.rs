@@ -39,6 +39,7 @@ fn fetch(wire: &mut Wire, offset: i64, last_epoch: i32, leader_epoch: i32) -> Pa
         partition_max_bytes: 1 << 20,
         ..Default::default()
     };
+
     let topic = FetchTopic {
         topic_id: Uuid::from_u128(1),
         partitions: vec![partition],
@@ -84,6 +85,7 @@ fn read_log(wire: &mut Wire) -> (Vec<MetadataRecord>, i64) {
                 records.push(MetadataRecord::from_frame(value).unwrap());
             }
         }
+
         if offset == part.high_watermark {
             return (records, offset);
         }
@@ -228,10 +230,12 @@ async fn who_is_behind_gets_a_snapshot() {
         .snapshot_now()
         .await
         .unwrap();
+
     let mut wire = server.connect_to_controller();
     let epoch = fetch(&mut wire, 0, 0, 0).current_leader.leader_epoch;
     let id = fetch(&mut wire, 0, 0, epoch).snapshot_id;
     assert_eq!(Offset(id.end_offset), server.node().image().next_offset());
+
     let mut read = |end_offset: i64, position: i64| {
         let partition = PartitionSnapshot {
             current_leader_epoch: epoch,
@@ -242,6 +246,7 @@ async fn who_is_behind_gets_a_snapshot() {
             position,
             ..Default::default()
         };
+
         let topic = TopicSnapshot {
             name: Text::from_static("__cluster_metadata"),
             partitions: vec![partition],
@@ -253,6 +258,7 @@ async fn who_is_behind_gets_a_snapshot() {
         };
         wire.ask(1, &request).topics[0].partitions[0].clone()
     };
+
     let mut file = Vec::new();
     loop {
         let part = read(id.end_offset, file.len() as i64);
@@ -262,6 +268,7 @@ async fn who_is_behind_gets_a_snapshot() {
             break;
         }
     }
+
     assert!(Batches::new(Bytes::from(file)).all(|batch| batch.unwrap().verify_crc().is_ok()));
     assert_eq!(read(1, 0).error_code, ErrorCode::SNAPSHOT_NOT_FOUND.0);
     assert_eq!(
@@ -302,6 +309,7 @@ async fn a_connection_for_another_node_is_refused_and_names_this_one() {
                 .map_err(|error| Chain(&error).to_string())
         };
         assert_eq!(connect(&cluster_id, own).await, Ok(()));
+
         let refused = |who: String, id| {
             Err(format!(
                 "cannot connect to {at}: {who} responds at {at} in place of node {id}"

@@ -44,6 +44,7 @@ async fn add(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Resul
         &Text::from_static(OFFSETS_TOPIC),
         index.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?,
     );
+
     let action = Action::Add(
         producer(request.producer_id, request.producer_epoch),
         partitions,

@@ -52,6 +52,7 @@ pub(crate) async fn handle(
             begin(context, transaction, Version::V1).await.topic_results;
         return response;
     }
+
     // All begin before the first is waited for, so that they share the wait.
     let begun: Vec<_> = request
         .transactions
@@ -76,6 +77,7 @@ fn begin(
         verify_only,
         topics,
     } = transaction;
+
     let image = context.node().image();
     let mut known = Partitions::default();
     let mut unknown = Partitions::default();
@@ -87,6 +89,7 @@ fn begin(
             partitions.insert(&topic.name, *index);
         }
     }
+
     let sender = producer(producer_id, producer_epoch);
     let action = if verify_only {
         Action::Verify(sender, known)

@@ -40,6 +40,7 @@ pub(crate) async fn handle(
                 .map(|(key, value)| (key.to_string(), value.to_string()))
                 .collect_map();
         };
+
         let failed =
             config_changes::check_broker(context.node(), resource_type, &resource_name, &replace)
                 .err()?;
@@ -50,6 +51,7 @@ pub(crate) async fn handle(
             resource_name,
         })
     };
+
     let ask = async |resources| {
         context
             .send_to_controller(AlterConfigsRequest {
@@ -59,6 +61,7 @@ pub(crate) async fn handle(
             .await
             .responses
     };
+
     let responses = config_changes::answer_each(resources, answer_here, ask).await;
     AlterConfigsResponse {
         responses,

@@ -53,6 +53,7 @@ pub(crate) async fn handle(
         }
         results
     };
+
     let results = tasks::blocking(&context.node().host.threads, alter_all)
         .await
         .expect("beginning a move does not panic");

@@ -43,6 +43,7 @@ async fn alter(
 ) -> Result<Vec<Topic>, ShareError> {
     let services = context.services();
     let group_id = shared::group_id(context, &request.group_id)?;
+
     // The view of the group coordinator decides, because it lists the partitions that have state.
     let cluster = services.groups.cluster();
     let topic_id = |name: &Text| {
@@ -52,6 +53,7 @@ async fn alter(
     };
     let mut offsets = BTreeMap::new();
     let mut results = BTreeMap::new();
+
     for topic in &request.topics {
         let Some(known) = cluster.topic_named(&topic.topic_name) else {
             continue;
@@ -75,6 +77,7 @@ async fn alter(
             }
         }
     }
+
     let begin = BeginAlter {
         group_id: group_id.clone(),
         partitions: offsets.keys().copied().collect(),
@@ -89,6 +92,7 @@ async fn alter(
             },
         )
     });
+
     let operations: Vec<_> = operations.collect();
     let written = services.persister.execute(&group_id, &operations).await;
     results.extend(
@@ -96,6 +100,7 @@ async fn alter(
             .into_keys()
             .zip(written.into_iter().map(|result| result.map(drop))),
     );
+
     let partitions = results
         .iter()
         .filter(|(_, result)| result.is_ok())
@@ -107,6 +112,7 @@ async fn alter(
         has_failures: results.values().any(Result::is_err),
     };
     services.groups.execute(&group_id, report).await?;
+
     // Clients retry an error of the request, and take one of a partition for final.
     if let Some(error) = results
         .values()
@@ -115,6 +121,7 @@ async fn alter(
     {
         return Err(share_offsets::for_clients(error.clone()));
     }
+
     let unknown = Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into());
     let topics = request.topics.iter().map(|topic| {
         let id = topic_id(&topic.topic_name);

@@ -117,6 +117,7 @@ pub(crate) fn refuse_version(connection: &ConnectionContext, frame: &Bytes) -> O
         ..Default::default()
     };
     let segments = protocol::encode_response(correlation_id, &response, 0).ok()?;
+
     // Counted as what it is answered as: there may be any number in place of the version.
     let counters = connection.counters.api(ApiKey::ApiVersions);
     counters.request(0);

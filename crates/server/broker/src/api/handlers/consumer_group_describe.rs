@@ -59,6 +59,7 @@ pub(crate) async fn handle(
         };
         groups.push(group);
     }
+
     ConsumerGroupDescribeResponse {
         groups,
         ..Default::default()

@@ -46,6 +46,7 @@ pub(crate) async fn handle(
         // Kafka's ids have the form of topic ids.
         request.member_id = Text::from(TopicId(uuid::Uuid::from_u128(rand::random())).to_string());
     }
+
     let member_id = Some(request.member_id.clone());
     match heartbeat(context, request).await {
         Ok(reply) => ConsumerGroupHeartbeatResponse {
@@ -74,6 +75,7 @@ async fn heartbeat(
         // The task is cancelled only when the broker stops.
         checked.await.map_err(|_| group::Error::NotCoordinator)??;
     }
+
     let owned = request.topic_partitions.map(|topics| {
         topics
             .into_iter()
@@ -94,6 +96,7 @@ async fn heartbeat(
         assignor: request.server_assignor,
         owned,
     };
+
     let groups = &context.services().groups;
     let group_id = heartbeat.group_id.clone();
     let filter = context.access().describable_topics().map(TopicFilter::new);

@@ -49,10 +49,12 @@ async fn delete(context: &RequestContext, group_id: &GroupId) -> Result<(), Shar
             },
         )
     };
+
     match delete().await {
         Err(Failure::HasShareState(_)) => {}
         result => return Ok(result?),
     }
+
     Box::pin(share_offsets::delete(services, group_id, None))
         .await?
         .into_values()

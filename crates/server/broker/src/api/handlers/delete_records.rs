@@ -59,6 +59,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     }
+
     let results = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     let deleted = results.filter(|result| result.error_code == ErrorCode::NONE.0);
     for (result, partition) in deleted.zip(led) {
@@ -70,6 +71,7 @@ pub(crate) async fn handle(
         };
         (result.low_watermark, result.error_code) = (low_watermark.0, code.0);
     }
+
     DeleteRecordsResponse {
         topics,
         ..Default::default()
@@ -131,6 +133,7 @@ fn delete_all(
                 error_code: code.0,
             });
         }
+
         topics.push(DeleteRecordsTopicResult {
             name: topic.name,
             partitions,
@@ -164,6 +167,7 @@ fn delete(topic: &Topic, index: i32, before: Offset) -> Result<Arc<Partition>, E
     if topic.config.cleanup_policy.compact && !topic.config.cleanup_policy.delete {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
+
     let before = match before {
         TO_HIGH_WATERMARK => partition.high_watermark(),
         offset if offset < Offset::ZERO => return Err(ErrorCode::OFFSET_OUT_OF_RANGE),

@@ -57,6 +57,7 @@ async fn delete(
             )),
             None => Err(unknown.into()),
         };
+
         let (error_code, error_message) = ShareError::fields(&result);
         Topic {
             topic_name: topic.topic_name,

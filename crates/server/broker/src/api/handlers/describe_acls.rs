@@ -34,12 +34,14 @@ pub(crate) async fn handle(
     if context.node().access_control.is_none() {
         return failed(ErrorCode::SECURITY_DISABLED, NO_AUTHORIZER);
     }
+
     let filter = match WireAclFilter::from(&request).parse() {
         Ok(filter) => filter,
         Err(error) => return failed(error.code(), &error.to_string()),
     };
     let image = context.node().image();
     let mut by_pattern = BTreeMap::<_, BTreeSet<_>>::new();
+
     for entry in image
         .acls()
         .filter(|entry| entry.to_acl().is_some_and(|acl| filter.matches(&acl)))
@@ -58,6 +60,7 @@ pub(crate) async fn handle(
             entry.permission_type,
         ));
     }
+
     let resources = by_pattern
         .into_iter()
         .map(|((resource_type, name, pattern_type), acls)| {

@@ -37,6 +37,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     }
+
     let image = context.node().image();
     let entries = image
         .quotas()
@@ -75,6 +76,7 @@ fn fault(components: &[ComponentData]) -> Option<String> {
                 ENTITY_TYPES.join(", ")
             ));
         }
+
         if components[..position]
             .iter()
             .any(|other| other.entity_type == component.entity_type)
@@ -83,10 +85,12 @@ fn fault(components: &[ComponentData]) -> Option<String> {
                 "entity type `{entity_type}` is named more than once"
             ));
         }
+
         if !(match_type::EXACT..=match_type::SPECIFIED).contains(&component.match_type) {
             return Some(format!("match type {} is not known", component.match_type));
         }
     }
+
     let has_ip = components
         .iter()
         .any(|component| &*component.entity_type == "ip");

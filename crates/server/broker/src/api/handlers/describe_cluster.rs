@@ -33,6 +33,7 @@ pub(crate) async fn handle(
         CONTROLLERS => return refuse(ErrorCode::MISMATCHED_ENDPOINT_TYPE),
         _ => return refuse(ErrorCode::UNSUPPORTED_ENDPOINT_TYPE),
     }
+
     let image = node.image();
     let brokers = image
         .brokers()

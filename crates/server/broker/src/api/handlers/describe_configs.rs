@@ -63,6 +63,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     }
+
     let results = request
         .resources
         .into_iter()
@@ -121,9 +122,11 @@ async fn answer_inquiries(
             value,
             ..Default::default()
         });
+
         // Each inquiry goes through all transactional ids of a shard.
         tokio::task::yield_now().await;
     }
+
     let resource_type = resource.resource_type;
     let resource_name = resource.resource_name.clone();
     DescribeConfigsResult {
@@ -238,11 +241,13 @@ fn broker_problems(services: &Services) -> Entry {
         Contact::BrokersOnly => lines.push("session-expired".to_owned()),
         Contact::Isolated => lines.push("isolated".to_owned()),
     }
+
     match services.controller.voter().map(quorum::Quorum::log_damage) {
         Some(damage) if damage.is_unrepaired => lines.push("metadata-damaged".to_owned()),
         Some(damage) if damage.found > 0 => lines.push("metadata-repaired".to_owned()),
         _ => {}
     }
+
     if let Some(backups) = services.backups.get() {
         lines.extend(backups.status.lock().problems(services.node.now_ms()));
     }
@@ -262,6 +267,7 @@ fn broker_problems(services: &Services) -> Entry {
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         lines.extend(counts.map(|(kind, count)| format!("{kind} {topic} {partition} {count}")));
     }
+
     if let Some(tiering) = &services.tiering {
         lines.extend(tiering.problems(&services.topics.load()));
     }

@@ -31,6 +31,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     };
+
     let owners: Option<BTreeSet<String>> = request.owners.map(|owners| {
         owners
             .iter()
@@ -45,6 +46,7 @@ pub(crate) async fn handle(
             .as_ref()
             .is_none_or(|owners| principals.any(|principal| owners.contains(principal.as_str())))
     };
+
     let image = context.node().image();
     let tokens = image
         .delegation_tokens()

@@ -41,6 +41,7 @@ pub(crate) async fn handle(
             Ok(description) => describe(group_id, description),
             Err(error) => failed(context, group_id, &error),
         };
+
         let asked = request.include_authorized_operations && described.error_code == 0;
         let authorized_operations =
             context
@@ -51,6 +52,7 @@ pub(crate) async fn handle(
             ..described
         });
     }
+
     DescribeGroupsResponse {
         groups,
         ..Default::default()
@@ -91,6 +93,7 @@ fn failed(context: &RequestContext, group_id: Text, error: &Failure) -> Describe
             };
         }
     };
+
     let group = DescribedGroup {
         group_id,
         group_state: DEAD,
@@ -99,6 +102,7 @@ fn failed(context: &RequestContext, group_id: Text, error: &Failure) -> Describe
     if context.version() < 6 {
         return group;
     }
+
     let error_message = Some(error_message(message));
     DescribedGroup {
         error_code: ErrorCode::GROUP_ID_NOT_FOUND.0,

@@ -63,6 +63,7 @@ fn result(
             ..Default::default()
         };
     }
+
     let is_wanted = |topic: &str, partition: i32| {
         wanted.is_none_or(|wanted| wanted.contains(&(topic, partition)))
     };
@@ -77,6 +78,7 @@ fn result(
         .filter(|copy| copy.target == directory.directory_id);
     let coming = coming.map(|copy| (&copy.partition, copy.size_in_bytes, Some(copy.offset_lag)));
     let mut listed = HashSet::new();
+
     for (partition, size, lag) in present.chain(coming) {
         if is_wanted(&partition.topic, partition.partition) && listed.insert(partition) {
             topics
@@ -90,6 +92,7 @@ fn result(
                 });
         }
     }
+
     DescribeLogDirsResult {
         log_dir,
         topics: topics

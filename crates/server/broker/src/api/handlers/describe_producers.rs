@@ -32,6 +32,7 @@ pub(crate) async fn handle(
                     .map(|led| &led.log)
                     .or_else(|code| topic.log(index).ok_or(code))
             };
+
             let partition = |index: &i32| match log(*index) {
                 Ok(log) => PartitionResponse {
                     partition_index: *index,

@@ -44,6 +44,7 @@ pub(crate) async fn handle(
             () = leader_lost => Err(quorum::Error::NoLeader),
         },
     };
+
     match (answer, voter) {
         (Ok(answer), _) => answer,
         (Err(_), Some(quorum)) => describe(quorum, request, version),
@@ -81,6 +82,7 @@ pub(crate) fn describe(
             topic_name: topic.topic_name,
         })
         .collect();
+
     let node = |voter: &quorum::ReplicaState| {
         let listener = |endpoint: &VoterEndpoint| Listener {
             name: endpoint.listener.clone(),
@@ -92,6 +94,7 @@ pub(crate) fn describe(
             listeners: voter.endpoints.iter().map(listener).collect(),
         }
     };
+
     let nodes = quorum
         .voters
         .iter()

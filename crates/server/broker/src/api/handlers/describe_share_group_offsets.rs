@@ -48,6 +48,7 @@ pub(crate) async fn handle(
             error_message,
         });
     }
+
     DescribeShareGroupOffsetsResponse {
         groups,
         ..Default::default()
@@ -86,11 +87,13 @@ async fn describe(
                 .collect()
         }
     };
+
     let known = topics.iter().filter(|(_, id, _)| !id.is_none());
     let partitions = known
         .flat_map(|(_, id, indexes)| indexes.iter().map(|index| (*id, *index)))
         .collect_set();
     let progress = share_offsets::progress(services, &group_id, &partitions).await;
+
     // Clients retry an error of the group, and take one of a partition for final.
     if let Some(error) = progress
         .values()
@@ -99,6 +102,7 @@ async fn describe(
     {
         return Err(error.clone());
     }
+
     let partition = |topic_id: TopicId, partition_index: i32| {
         let result = progress
             .get(&(topic_id, partition_index))
@@ -122,6 +126,7 @@ async fn describe(
             error_message,
         }
     };
+
     let topics = topics.into_iter().map(|(topic_name, id, indexes)| Topic {
         topic_name,
         topic_id: id.0,

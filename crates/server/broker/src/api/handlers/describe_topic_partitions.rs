@@ -38,6 +38,7 @@ pub(crate) async fn handle(
         .into_iter()
         .map(|topic| topic.name)
         .collect_set();
+
     if let Some(cursor) = &request.cursor {
         let misses_cursor = !all && !names.contains(&cursor.topic_name);
         if misses_cursor || cursor.partition_index < 0 {
@@ -49,6 +50,7 @@ pub(crate) async fn handle(
         }
         names = names.split_off(&cursor.topic_name);
     }
+
     let (first_topic, first_partition) = request.cursor.map_or((Text::default(), 0), |cursor| {
         (cursor.topic_name, cursor.partition_index)
     });
@@ -61,6 +63,7 @@ pub(crate) async fn handle(
             .map_err(|code| refused.push(unknown(name.clone(), code)))
             .is_ok()
     });
+
     let names: Box<dyn Iterator<Item = Text>> = match all {
         true => Box::new(
             image
@@ -70,6 +73,7 @@ pub(crate) async fn handle(
         ),
         false => Box::new(names.into_iter()),
     };
+
     let mut response = page(
         &image,
         context.listener_name(),
@@ -77,10 +81,12 @@ pub(crate) async fn handle(
         (&first_topic, first_partition),
         limit,
     );
+
     for topic in &mut response.topics {
         let name = topic.name.as_deref().unwrap_or_default();
         topic.topic_authorized_operations = access.operations_if(true, ResourceType::Topic, name);
     }
+
     response.topics.extend(refused);
     response
 }
@@ -103,10 +109,12 @@ fn page(
             response.topics.push(unknown(name, code));
             continue;
         };
+
         if left == 0 {
             response.next_cursor = Some(cursor(name, 0));
             break;
         }
+
         let from = if *name == *first_topic {
             first_partition
         } else {
@@ -119,6 +127,7 @@ fn page(
             .map(|(index, partition)| describe(image, listener, *index, partition))
             .collect();
         left -= partitions.len();
+
         let next = partitions
             .last()
             .map_or(from, |partition| partition.partition_index + 1);

@@ -28,6 +28,7 @@ pub(crate) async fn handle(
             iterations: credential.iterations,
         });
     }
+
     let mut times_named = BTreeMap::<&Text, usize>::new();
     for user in request.users.iter().flatten() {
         *times_named.entry(&user.name).or_default() += 1;
@@ -35,6 +36,7 @@ pub(crate) async fn handle(
     if times_named.is_empty() {
         times_named.extend(known.keys().map(|user| (*user, 1)));
     }
+
     let describe = |(user, times): (&Text, usize)| {
         let (code, why, credential_infos) = match known.remove(user) {
             _ if times > 1 => (
@@ -49,6 +51,7 @@ pub(crate) async fn handle(
                 Vec::new(),
             ),
         };
+
         let error_message = why.map(|why| Text::from(format!("user `{user}` {why}")));
         DescribeUserScramCredentialsResult {
             user: user.clone(),
@@ -57,6 +60,7 @@ pub(crate) async fn handle(
             credential_infos,
         }
     };
+
     let results = times_named.into_iter().map(describe).collect();
     DescribeUserScramCredentialsResponse {
         error_message: None,

@@ -32,6 +32,7 @@ pub(crate) async fn handle(context: &RequestContext, request: EndTxnRequest) -> 
         end(request.committed),
         version,
     );
+
     match context
         .services()
         .transactions

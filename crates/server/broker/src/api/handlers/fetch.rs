@@ -76,6 +76,7 @@ pub(crate) async fn handle(
         }
         .into()
     };
+
     match allowance {
         Ok(bytes) => {
             (limits.max_bytes, limits.min_bytes) =
@@ -85,6 +86,7 @@ pub(crate) async fn handle(
         Err(throttle_time_ms) if request.session_epoch <= 0 => return empty(throttle_time_ms, 0),
         Err(_) => {}
     }
+
     let admitted = {
         let mut sessions = services.fetch_sessions.lock();
         let request = session_request(context, &request, limits.follower.is_some());
@@ -103,6 +105,7 @@ pub(crate) async fn handle(
             };
         }
     };
+
     if let Err(throttle_time_ms) = allowance {
         return empty(throttle_time_ms, admitted.session_id);
     }
@@ -117,6 +120,7 @@ pub(crate) async fn handle(
         limits: Arc::new(limits),
     });
     context.connection.cold_reads.catch_up().await;
+
     let parts = match registration {
         Some(registration) => {
             let parts;
@@ -125,6 +129,7 @@ pub(crate) async fn handle(
         }
         None => fetch.read_when_ready().await,
     };
+
     if let Some(follower) = &fetch.limits.follower {
         let throttled = parts.iter().map(Part::throttled_bytes).sum();
         services
@@ -134,6 +139,7 @@ pub(crate) async fn handle(
     } else {
         throttling::charge_fetched(context, || parts.iter().map(Part::record_bytes).sum());
     }
+
     let files = parts.iter().filter_map(|part| part.file.as_ref());
     context
         .connection
@@ -170,6 +176,7 @@ fn topic_access(
         .access_control
         .as_ref()
         .filter(|_| limits.follower.is_none())?;
+
     let access = context.access();
     let read = permission!(Read on Topic);
     let mut topics = BTreeMap::new();
@@ -258,6 +265,7 @@ fn session_request(
         };
         PartitionKey { topic, partition }
     };
+
     let mut partitions = Vec::new();
     for topic in &request.topics {
         for wanted in &topic.partitions {
@@ -274,6 +282,7 @@ fn session_request(
             ));
         }
     }
+
     let forgotten = request
         .forgotten_topics_data
         .iter()
@@ -310,6 +319,7 @@ fn count(fetch: &Fetch, parts: &[Part]) {
     let topics = context.services().topics.load();
     let counters = &context.connection.counters;
     let mut last: Option<(&TopicKey, &Arc<Topic>)> = None;
+
     for ((key, _), part) in admitted.wanted.iter().zip(parts) {
         // Partitions of a topic mostly follow each other.
         let topic = match last.filter(|(last, _)| **last == key.topic) {
@@ -344,6 +354,7 @@ fn answer(fetch: &Fetch, parts: Vec<Part>) -> ResponseWithFiles<FetchResponse> {
         ..Default::default()
     };
     let mut sessions = context.services().fetch_sessions.lock();
+
     for ((key, _), part) in admitted.wanted.iter().zip(parts) {
         let has_records = part.record_bytes() > 0;
         let Part {
@@ -363,6 +374,7 @@ fn answer(fetch: &Fetch, parts: Vec<Part>) -> ResponseWithFiles<FetchResponse> {
                 || part.diverging_epoch.epoch >= 0
                 || part.preferred_read_replica >= 0,
         };
+
         if !sessions.note(admitted, key, answered) {
             continue;
         }
@@ -389,6 +401,7 @@ fn name_leader(
     {
         return;
     }
+
     let image = context.node().image();
     let topic = match &key.topic {
         TopicKey::Id(id) => image.topic(*id),
@@ -399,6 +412,7 @@ fn name_leader(
     else {
         return;
     };
+
     part.current_leader = LeaderIdAndEpoch {
         leader_id: leader.id,
         leader_epoch: leader.epoch,

@@ -48,6 +48,7 @@ pub(crate) async fn handle(
     } else {
         vec![request.key]
     };
+
     if let Some(topic) = topic.filter(|topic| {
         keys.iter()
             .any(|key| refusal(context, topic, key).is_none())
@@ -58,6 +59,7 @@ pub(crate) async fn handle(
             .create_internal(topic)
             .await;
     }
+
     let mut coordinators: Vec<_> = keys
         .into_iter()
         .map(|key| find(context, topic, key))
@@ -68,6 +70,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     }
+
     let found = coordinators.swap_remove(0);
     FindCoordinatorResponse {
         error_code: found.error_code,
@@ -114,6 +117,7 @@ fn find(context: &RequestContext, topic: Option<&str>, key: Text) -> Coordinator
         error_message: Some(Text::from(message)),
         ..Default::default()
     };
+
     let failed = |key: Text, code: ErrorCode| refused(key, code, code.message());
     let Some(topic) = topic else {
         return failed(key, ErrorCode::INVALID_REQUEST);
@@ -121,6 +125,7 @@ fn find(context: &RequestContext, topic: Option<&str>, key: Text) -> Coordinator
     if let Some((code, message)) = refusal(context, topic, &key) {
         return refused(key, code, &message);
     }
+
     let image = context.node().image();
     let leader =
         coordinator_of(context.node(), &image, topic, &key).and_then(|id| image.broker(id));

@@ -36,6 +36,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     }
+
     GetTelemetrySubscriptionsResponse {
         client_instance_id: instance_id,
         subscription_id: demand.id(),

@@ -56,6 +56,7 @@ pub(crate) async fn handle(
             )
             .err()?)
         };
+
         let (error_code, error_message) = match outcome {
             Ok(()) => (ErrorCode::NONE.0, None),
             Err(failed) => (failed.code.0, Some(Text::from(failed.message))),
@@ -67,6 +68,7 @@ pub(crate) async fn handle(
             resource_name,
         })
     };
+
     let ask = async |resources| {
         let request = IncrementalAlterConfigsRequest {
             resources,
@@ -74,6 +76,7 @@ pub(crate) async fn handle(
         };
         context.send_to_controller(request).await.responses
     };
+
     let responses = config_changes::answer_each(resources, answer_here, ask).await;
     IncrementalAlterConfigsResponse {
         responses,

@@ -54,11 +54,13 @@ async fn init(
         producer_epoch,
         ..
     } = request;
+
     if (producer_id == -1) != (producer_epoch == -1)
         || transactional_id.as_ref().is_some_and(|id| id.is_empty())
     {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
     let services = context.services();
     let Some(id) = transactional_id else {
         // A producer without transactions that lost its state starts over with another id (KIP-360).
@@ -69,6 +71,7 @@ async fn init(
             .map(|id| producer(id.0, 0))
             .map_err(|error| error.code());
     };
+
     if context.node().outdated_broker().is_some() {
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }

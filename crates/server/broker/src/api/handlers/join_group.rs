@@ -49,6 +49,7 @@ pub(crate) async fn handle(
         can_skip_assignment: version >= 9,
         uuid: uuid::Uuid::from_u128(rand::random()),
     };
+
     let nullable_protocol = |protocol: Option<Text>| {
         if version >= 7 {
             protocol
@@ -56,6 +57,7 @@ pub(crate) async fn handle(
             protocol.or(Some(NO_PROTOCOL))
         }
     };
+
     match context
         .services()
         .groups

@@ -34,6 +34,7 @@ pub(crate) async fn handle(
             ..Default::default()
         }]
     };
+
     let leave = Leave {
         group_id: request.group_id.into(),
         members,

@@ -34,6 +34,7 @@ pub(crate) async fn handle(
     } else if request.resource_types.is_empty() {
         wanted.extend(ALL);
     }
+
     for wire in request.resource_types {
         let Some(known) = ConfigResourceType::from_wire(wire) else {
             return ListConfigResourcesResponse {
@@ -43,6 +44,7 @@ pub(crate) async fn handle(
         };
         wanted.insert(known);
     }
+
     let config_resources = wanted
         .into_iter()
         .flat_map(|known| {

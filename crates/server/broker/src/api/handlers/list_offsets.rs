@@ -100,6 +100,7 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
             }
         }
     }
+
     let topics = context.services().topics.load();
     let answer = |name: &Text, wanted: ListOffsetsPartition| {
         let index = wanted.partition_index;
@@ -122,6 +123,7 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
                 if matches!(wanted.timestamp, marker::MAX_TIMESTAMP | 0..) {
                     partition.check_complete()?;
                 }
+
                 match found {
                     Err(ErrorCode::OFFSET_NOT_AVAILABLE) if context.version() < 5 => {
                         Err(ErrorCode::LEADER_NOT_AVAILABLE)
@@ -130,6 +132,7 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
                 }
             })
         };
+
         let (found, code) = match found {
             Ok(found) => (found, ErrorCode::NONE),
             Err(code) => (ListedOffset::NOTHING, code),
@@ -146,6 +149,7 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
             },
         }
     };
+
     let topics = request
         .topics
         .into_iter()
@@ -186,6 +190,7 @@ fn look_up(
 ) -> Result<ListedOffset, ErrorCode> {
     partition.check_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
     let log = &partition.log;
+
     // Before the high watermark is read, which only grows.
     let may_be_more = replica == CONSUMER && !partition.knows_high_watermark();
     let last_fetchable = match replica {
@@ -214,6 +219,7 @@ fn look_up(
         marker::MAX_TIMESTAMP => log.max_timestamp(),
         timestamp => log.offset_for_timestamp(timestamp),
     };
+
     match by_time.map_err(|error| storage_error_code(&error))? {
         Some(TimestampedOffset {
             timestamp,

@@ -55,6 +55,7 @@ pub(crate) async fn handle(
         .map(ProducerId)
         .collect_set();
     filter.min_duration_ms = Some(request.duration_filter).filter(|ms| *ms >= 0);
+
     let pattern = request
         .transactional_id_pattern
         .filter(|pattern| !pattern.is_empty());
@@ -88,6 +89,7 @@ async fn list(
         }
         None => None,
     };
+
     let mut states = Vec::new();
     for shard in context.services().transactions.runtime.shards() {
         let mut after = None;
@@ -98,6 +100,7 @@ async fn list(
                 page => page.map_err(|error| error.code())?,
             };
             let mut listings = page.listings;
+
             if let Some(pattern) = pattern.clone().filter(|_| !listings.is_empty()) {
                 let matching = move || {
                     listings
@@ -109,6 +112,7 @@ async fn list(
                     .await
                     .expect("matching does not panic");
             }
+
             states.extend(listings.into_iter().map(state));
             after = page.next;
             if after.is_none() {

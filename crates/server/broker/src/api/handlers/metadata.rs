@@ -56,6 +56,7 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
         None => RequestedTopics::All,
     };
     let mut topics = Vec::new();
+
     match wanted {
         RequestedTopics::All => {
             let image = context.node().image();
@@ -74,6 +75,7 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
             if request.allow_auto_topic_creation && !missing.is_empty() {
                 topics.extend(create(context, &missing).await);
             }
+
             let image = context.node().image();
             let answered: BTreeSet<Text> = topics
                 .iter()
@@ -89,6 +91,7 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
             topics.extend(refused);
         }
     }
+
     if request.include_topic_authorized_operations {
         // Also for a topic that does not exist, so that a client can learn its rights before it creates one.
         let access = context.access();
@@ -102,10 +105,12 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
             }
         }
     }
+
     let asked = request.include_cluster_authorized_operations && (8..=10).contains(&version);
     let image = context.node().image();
     let brokers = brokers(context, &image);
     let here = context.node().node_id.0;
+
     // Clients send requests for the controller there, and this broker forwards them.
     let other = brokers
         .iter()
@@ -182,6 +187,7 @@ async fn create(context: &RequestContext, missing: &[Text]) -> Vec<MetadataRespo
             }
         }
     }
+
     if !allowed.is_empty() {
         let mut log = ChangeLog::of_automatic_creation(context, &allowed);
         let not_created = context
@@ -192,6 +198,7 @@ async fn create(context: &RequestContext, missing: &[Text]) -> Vec<MetadataRespo
         log.set_creation_results(&not_created);
         failed.extend(not_created);
     }
+
     failed
         .into_iter()
         .map(|(name, code)| {
@@ -225,10 +232,12 @@ fn find(
         topic_id: id.0,
         ..Default::default()
     };
+
     let by_id = !id.is_none();
     if context.version() < TOPIC_IDS_FROM_VERSION && (by_id || wanted.name.is_none()) {
         return failed(ErrorCode::INVALID_REQUEST);
     }
+
     let topic = match &wanted.name {
         _ if by_id => image.topic(id),
         Some(name) => image.topic_named(name),
@@ -262,6 +271,7 @@ fn describe(
                 .node()
                 .leader_for_clients(partition)
                 .and_then(|leader| image.broker(leader));
+
             // An epoch has one leader, so a guess goes without.
             let is_guess = leader.is_some_and(|leader| Some(leader.id) != partition.leader);
             let code = match leader {

@@ -42,6 +42,7 @@ pub(crate) fn begin(
         response.topics.push(answer);
         topics.extend(known);
     }
+
     if topics.is_empty() && !response.topics.is_empty() {
         return Phase::Done(Outcome::Answer(response));
     }
@@ -55,6 +56,7 @@ pub(crate) fn begin(
         producer: None,
         topics,
     };
+
     let version = context.version();
     let groups = &context.services().groups;
     if version < MEMBER_EPOCH_FROM_VERSION {
@@ -109,6 +111,7 @@ fn resolve(
         partitions: Vec::with_capacity(requested.partitions.len()),
     };
     let mut known = Vec::new();
+
     for wanted in requested.partitions {
         let code = match topic {
             None if by_id => ErrorCode::UNKNOWN_TOPIC_ID,
@@ -122,6 +125,7 @@ fn resolve(
             partition_index: wanted.partition_index,
             error_code: code.0,
         });
+
         if code == ErrorCode::NONE {
             known.push(CommitPartition {
                 partition: wanted.partition_index,
@@ -132,6 +136,7 @@ fn resolve(
             });
         }
     }
+
     let commit = topic
         .filter(|_| !known.is_empty())
         .map(|topic| CommitTopic {

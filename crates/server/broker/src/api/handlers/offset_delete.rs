@@ -47,6 +47,7 @@ pub(crate) async fn handle(
             topics.push((topic.name, known));
         }
     }
+
     let group = GroupId::from(request.group_id);
     let deleted = context
         .services()
@@ -59,6 +60,7 @@ pub(crate) async fn handle(
             },
         )
         .await;
+
     match deleted {
         Err(error) => OffsetDeleteResponse {
             error_code: error.code().0,

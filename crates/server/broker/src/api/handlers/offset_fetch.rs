@@ -114,6 +114,7 @@ async fn one_group(context: &RequestContext, request: OffsetFetchRequest) -> Off
         name: topic.name,
         partitions: topic.partition_indexes,
     };
+
     // v1 has no null: an empty list is all it can say, and it means none.
     let topics = request
         .topics
@@ -125,6 +126,7 @@ async fn one_group(context: &RequestContext, request: OffsetFetchRequest) -> Off
         member_epoch: NO_MEMBER_EPOCH,
         ..Default::default()
     };
+
     match ask(context, fetch).await {
         Ok(fetched) => OffsetFetchResponse {
             topics: fetched.into_iter().map(old_topic).collect(),
@@ -179,6 +181,7 @@ async fn fetch_group(
         }
         known
     });
+
     let fetch = FetchOffsets {
         group_id: GroupId::from(group.group_id.clone()),
         member_id: group.member_id.and_then(MemberId::optional),
@@ -186,6 +189,7 @@ async fn fetch_group(
         topics,
         require_stable,
     };
+
     match ask(context, fetch).await {
         Ok(fetched) => {
             let found = fetched.into_iter().filter_map(|topic| {
@@ -197,6 +201,7 @@ async fn fetch_group(
                 };
                 Some(new_topic(topic, id))
             });
+
             let missing = unknown
                 .into_iter()
                 .map(|(id, partitions)| unknown_topic(id, &partitions));

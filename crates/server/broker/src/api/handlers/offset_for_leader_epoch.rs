@@ -36,6 +36,7 @@ pub(crate) async fn handle(
             partition.check_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
             Ok(partition.end_of_epoch(LeaderEpoch(wanted.leader_epoch)))
         };
+
     let answer = |name: &str, wanted: &OffsetForLeaderPartition| {
         let (end, code) = match look_up(name, wanted) {
             Ok(end) => (end, ErrorCode::NONE),
@@ -48,6 +49,7 @@ pub(crate) async fn handle(
             end_offset: end.map_or(Offset::NONE, |end| end.end_offset).0,
         }
     };
+
     let topics = request
         .topics
         .into_iter()

@@ -162,16 +162,19 @@ pub(crate) async fn begin_all(
             }
         })
         .collect();
+
     let Validation {
         mut accepted, long, ..
     } = sorted;
     for candidate in long {
         validate_on_pool(&mut all, candidate, buffer, &mut accepted).await;
     }
+
     if all.iter().any(|request| request.transactional_id.is_some()) {
         // Boxed, so that the future of other requests stays small.
         accepted = Box::pin(transactional::admit(&mut all, accepted)).await;
     }
+
     storage::batch_flushes(|| append(&mut all, accepted));
     all.into_iter().map(PendingProduce::finish).collect()
 }
@@ -192,6 +195,7 @@ async fn validate_on_pool(
     let PendingProduce {
         context, response, ..
     } = &mut all[slot.request];
+
     match validated {
         Ok(batch) => accepted.push(candidate.accepted(batch, buffer)),
         Err(refused) => {
@@ -269,6 +273,7 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
             places.push((next.slot, next.facts));
             appends.push(next.append);
         }
+
         for (
             (
                 slot,
@@ -290,6 +295,7 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
             let counters = &context.connection.counters;
             let topic_id = response.responses[slot.topic].topic_id;
             let answer = slot.answer(response);
+
             match result {
                 Ok(info) => {
                     if let Err(code) = target.check_duplicate(&info) {
@@ -300,11 +306,13 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
                         );
                         continue;
                     }
+
                     counters.of_topic(&topic.counters, |topic| &topic.bytes_in, size);
                     counters.of_topic(&topic.counters, |topic| &topic.messages_in, record_count);
                     answer.base_offset = info.first_offset.0;
                     answer.log_append_time_ms = info.log_append_time_ms;
                     answer.log_start_offset = info.log_start_offset.0;
+
                     let end = info.last_offset.next();
                     let is_durable = info.durable;
                     waiting.push(PendingAppend {
@@ -334,6 +342,7 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
                         }
                         _ => None,
                     };
+
                     let code = earlier.unwrap_or(own);
                     note_refusal(context, partition, sequences, code);
                     *answer = refusal(
@@ -364,6 +373,7 @@ impl PendingProduce {
             ..
         } = self;
         name_leaders(&context, &mut response);
+
         if acks == 0 {
             let answers = response
                 .responses
@@ -378,6 +388,7 @@ impl PendingProduce {
                 }
             });
         }
+
         let waits_for_all = acks != LEADER_ONLY;
         waiting.retain(|part| {
             part.target.high_watermark() < part.end && (waits_for_all || !part.is_durable)
@@ -385,6 +396,7 @@ impl PendingProduce {
         if waiting.is_empty() {
             return Phase::Done(Outcome::Answer(response));
         }
+
         Phase::Later(Box::pin(async move {
             wait(&mut response, waiting, waits_for_all, timeout).await;
             Outcome::Answer(response)
@@ -476,6 +488,7 @@ fn accept_topic(
     if let Err(code) = authorize(context, &data, topic.map(|topic| &**topic), sorted) {
         return refuse_topic(&data, code);
     }
+
     let Some(topic) = topic else {
         let unknown = if context.version() >= 13 {
             ErrorCode::UNKNOWN_TOPIC_ID
@@ -497,6 +510,7 @@ fn accept_topic(
         }
         return refuse_topic(&data, unknown);
     };
+
     let refused = if !matches!(acks, -1..=1) {
         Some(ErrorCode::INVALID_REQUIRED_ACKS)
     } else if topic.is_internal && context.client_id() != ADMIN_CLIENT_ID {
@@ -504,6 +518,7 @@ fn accept_topic(
     } else {
         None
     };
+
     let counters = &context.connection.counters;
     let mut partition_responses = Vec::with_capacity(data.partition_data.len());
     for (partition, PartitionProduceData { index, records }) in
@@ -526,6 +541,7 @@ fn accept_topic(
             None => earlier_error(context, named, || sequences_of(records.as_ref()))
                 .map_or(Ok(target), Err),
         });
+
         let target = match target {
             Ok(target) => target.clone(),
             Err(code) => {
@@ -535,6 +551,7 @@ fn accept_topic(
                 continue;
             }
         };
+
         let submitted = ProducedBatch {
             records: records.unwrap_or_default().into_bytes(),
             topic: topic.config.clone(),
@@ -545,6 +562,7 @@ fn accept_topic(
             version: context.version(),
             now_ms: context.node().now_ms(),
         };
+
         let candidate = Candidate {
             slot: Slot { partition, ..slot },
             topic: topic.clone(),
@@ -562,6 +580,7 @@ fn accept_topic(
         }
         partition_responses.push(response);
     }
+
     TopicProduceResponse {
         name: topic.name.clone(),
         topic_id: data.topic_id,
@@ -672,6 +691,7 @@ fn name_leaders(context: &RequestContext, response: &mut ProduceResponse) {
             .iter_mut()
             .map(move |partition| (name, id, partition))
     });
+
     let is_elsewhere = |code: i16| code == ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
     for (name, id, partition) in
         partitions.filter(|(.., partition)| is_elsewhere(partition.error_code))
@@ -689,6 +709,7 @@ fn name_leaders(context: &RequestContext, response: &mut ProduceResponse) {
             leader_id: leader.id,
             leader_epoch: leader.epoch,
         };
+
         if let Some(endpoint) = leader.endpoint
             && node_endpoints.iter().all(|told| told.node_id != leader.id)
         {

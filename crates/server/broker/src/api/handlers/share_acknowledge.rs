@@ -49,6 +49,7 @@ async fn acknowledge(
         .sessions
         .lock()
         .acknowledge(&session, connection, request.share_session_epoch)?;
+
     let mut acknowledgements = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
@@ -64,10 +65,12 @@ async fn acknowledge(
             acknowledgements.push((id, Acknowledgements::parse(batches, request.is_renew_ack)));
         }
     }
+
     let acknowledged = shared::acknowledge(context, &session, acknowledgements);
     if request.share_session_epoch == CLOSE_EPOCH {
         share.close_session(&session);
     }
+
     let acquisition_lock_timeout_ms = shared::lock_timeout_ms(context, &session);
     let mut response = ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms,
@@ -95,6 +98,7 @@ async fn acknowledge(
                 rack: leader.rack,
             });
         }
+
         let current_leader = LeaderIdAndEpoch {
             leader_id,
             leader_epoch,
@@ -105,6 +109,7 @@ async fn acknowledge(
             error_message,
             current_leader,
         };
+
         match response
             .responses
             .last_mut()

@@ -70,6 +70,7 @@ async fn fetch(
     let epoch = request.share_session_epoch;
     let mut named = Vec::new();
     let mut acknowledgements = Vec::new();
+
     for topic in &request.topics {
         for partition in &topic.partitions {
             let id = (TopicId(topic.topic_id), partition.partition_index);
@@ -87,11 +88,13 @@ async fn fetch(
             }
         }
     }
+
     if epoch == OPEN_EPOCH && !acknowledgements.is_empty() {
         return Err(invalid(
             "a request that opens a share session cannot acknowledge records",
         ));
     }
+
     let forgotten = request.forgotten_topics_data.iter();
     let forgotten: Vec<_> = forgotten
         .flat_map(|topic| {
@@ -102,6 +105,7 @@ async fn fetch(
         })
         .collect();
     drop(request);
+
     let max_partitions = context.node().image().partition_count() + MAX_UNKNOWN_PARTITIONS;
     let update = SessionUpdate {
         epoch,
@@ -114,10 +118,12 @@ async fn fetch(
         // The client would try again at once.
         tokio::time::sleep(limits.max_wait).await;
     }
+
     let mut partitions = admitted?;
     let unreadable = shared::unreadable(context, partitions.all.iter());
     partitions.all.retain(|id| !unreadable.contains_key(id));
     partitions.added.retain(|id| !unreadable.contains_key(id));
+
     let limits = if unreadable.is_empty() {
         limits
     } else {
@@ -126,10 +132,12 @@ async fn fetch(
             ..limits
         }
     };
+
     let acknowledged = shared::acknowledge(context, &session, acknowledgements);
     if epoch == CLOSE_EPOCH {
         share.close_session(&session);
     }
+
     let mut fetched = share.fetch(&session, &partitions, limits).await;
     fetched.extend(unreadable.into_iter().map(|(id, error)| (id, Err(error))));
     if epoch == OPEN_EPOCH {
@@ -137,6 +145,7 @@ async fn fetch(
             fetched.entry(id).or_insert_with(|| Ok(Fetched::default()));
         }
     }
+
     let response = respond(context, fetched, &acknowledged.await);
     Ok(ShareFetchResponse {
         acquisition_lock_timeout_ms: shared::lock_timeout_ms(context, &session),
@@ -160,6 +169,7 @@ fn limits(
             "a request that renews locks must set max_bytes, min_bytes, max_records and max_wait_ms to 0",
         ));
     }
+
     let mode = match request.share_acquire_mode {
         0 => AcquireMode::BatchOptimized,
         1 => AcquireMode::RecordLimit,
@@ -169,9 +179,11 @@ fn limits(
             )));
         }
     };
+
     let bytes = |count: i32| usize::try_from(count).unwrap_or(0);
     let max_bytes =
         bytes(request.max_bytes).min(context.node().config.network.fetch_max_bytes.as_usize());
+
     // Above its quota a member acquires nothing, also on a new connection. Its acknowledgements still count.
     let (max_bytes, max_records, max_wait_ms) = match throttling::admit_fetch(context, false) {
         Ok(allowance) => (
@@ -217,6 +229,7 @@ fn respond(
                 records.len() as u64,
             );
         }
+
         let acquired = acquired.iter().map(|range| AcquiredRecords {
             first_offset: range.offsets.start.0,
             last_offset: range.offsets.end.0 - 1,
@@ -226,6 +239,7 @@ fn respond(
         let (leader_id, leader_epoch) = leader
             .as_ref()
             .map_or((-1, -1), |leader| (leader.id, leader.epoch));
+
         if let Some(leader) = leader
             && let Some(endpoint) = leader.endpoint
             && response
@@ -242,6 +256,7 @@ fn respond(
                 rack: leader.rack,
             });
         }
+
         let partition = PartitionData {
             partition_index,
             error_code,
@@ -255,6 +270,7 @@ fn respond(
             records,
             acquired_records: acquired.collect(),
         };
+
         match response
             .responses
             .last_mut()

@@ -52,6 +52,7 @@ async fn heartbeat(
         topics: request.subscribed_topic_names,
     };
     heartbeat.validate()?;
+
     let reply = context
         .services()
         .groups

@@ -56,6 +56,7 @@ pub(super) fn session(
     })?;
     let member_id = MemberId(member_id.map(Text::detached).unwrap_or_default());
     check_member_id(member_id.as_str())?;
+
     let connection = context
         .connection
         .share
@@ -109,6 +110,7 @@ pub(super) fn acknowledge(
             }
         }
     }
+
     checked.extend(unreadable.into_iter().map(|(id, error)| (id, Err(error))));
     let share = &context.services().share;
     let applied = checked.into_iter().map(|(id, parsed)| {

@@ -59,6 +59,7 @@ pub(crate) async fn handle(
         };
         groups.push(DescribedGroup { group_id, ..group });
     }
+
     StreamsGroupDescribeResponse {
         groups,
         ..Default::default()
@@ -73,6 +74,7 @@ async fn describe(
     if !groups.serves(GroupType::Streams) {
         return Err((ErrorCode::UNSUPPORTED_VERSION, TURNED_OFF));
     }
+
     let result = match group_id.as_str() {
         "" => Err(Error::InvalidGroupId.into()),
         _ => {

@@ -92,6 +92,7 @@ fn respond(
                 .collect(),
         )
     };
+
     // Java's client fails on a code that it does not know.
     let is_known = |code| code != StatusCode::MissingClientTags || context.version() >= 1;
     let statuses = reply

@@ -32,6 +32,7 @@ pub(crate) async fn handle(
             .map(|assignment| (MemberId::from(assignment.member_id), assignment.assignment))
             .collect(),
     };
+
     match context
         .services()
         .groups

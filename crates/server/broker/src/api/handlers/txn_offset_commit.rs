@@ -56,6 +56,7 @@ pub(crate) async fn handle(
     if topics.is_empty() {
         return response;
     }
+
     let entrant = Entrant {
         transactional_id: request.transactional_id,
         producer: producer(request.producer_id, request.producer_epoch),
@@ -65,6 +66,7 @@ pub(crate) async fn handle(
             Version::V1
         },
     };
+
     let commit = Commit {
         group_id: GroupId::from(request.group_id),
         member_id: MemberId::optional(request.member_id),
@@ -74,6 +76,7 @@ pub(crate) async fn handle(
         producer: Some(entrant.producer),
         topics,
     };
+
     let results = admit_and_commit(context, &entrant, commit).await;
     // The results are in the order of the partitions that have no error yet.
     let partitions = response
@@ -81,6 +84,7 @@ pub(crate) async fn handle(
         .iter_mut()
         .flat_map(|topic| &mut topic.partitions);
     let known = partitions.filter(|partition| partition.error_code == ErrorCode::NONE.0);
+
     match results {
         Ok(results) => {
             for (partition, (_, result)) in
@@ -108,6 +112,7 @@ async fn admit_and_commit(
     if group_id.as_str().is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
     }
+
     let partition = services
         .groups
         .partition_of(&group_id)
@@ -117,6 +122,7 @@ async fn admit_and_commit(
         partition,
         sequence: NO_SEQUENCE,
     };
+
     match services.transactions.admit(entrant, &[target]).await[0] {
         ErrorCode::NONE => services
             .groups
@@ -170,6 +176,7 @@ fn resolve(
     };
     let mut partitions = Vec::with_capacity(requested.len());
     let mut known = Vec::new();
+
     for wanted in requested {
         let partition_index = wanted.partition_index;
         let code = match topic {
@@ -181,6 +188,7 @@ fn resolve(
             partition_index,
             error_code: code.0,
         });
+
         if code == ErrorCode::NONE {
             known.push(CommitPartition {
                 partition: partition_index,
@@ -191,6 +199,7 @@ fn resolve(
             });
         }
     }
+
     let topic = topic.filter(|_| !known.is_empty());
     let commit = topic.map(|topic| CommitTopic {
         name: topic.name.clone(),

@@ -41,6 +41,7 @@ pub(crate) async fn handle(
             version: Version::from_number(wanted.transaction_version.into()),
         };
         let mut topics = Vec::new();
+
         for topic in wanted.topics {
             let indexes = topic.partition_indexes.iter().copied();
             pending.extend(
@@ -57,15 +58,18 @@ pub(crate) async fn handle(
                 name: topic.name,
             });
         }
+
         markers.push(WritableTxnMarkerResult {
             producer_id: wanted.producer_id,
             topics,
         });
     }
+
     let mut codes = Vec::with_capacity(pending.len());
     for marker in pending {
         codes.push(marker.result().await);
     }
+
     let results = markers
         .iter_mut()
         .flat_map(|marker| &mut marker.topics)

@@ -111,6 +111,7 @@ impl Rule for FindCoordinatorRequest {
             let refuse = |code: ErrorCode| refused!(FindCoordinatorResponse, code, error_message: message(code), node_id: -1, port: -1);
             return require(&self.key).map(|()| None).map_err(refuse);
         }
+
         each(
             &mut self.coordinator_keys,
             |response: &mut FindCoordinatorResponse| &mut response.coordinators,

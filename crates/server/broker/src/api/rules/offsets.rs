@@ -72,6 +72,7 @@ impl Rule for OffsetFetchRequest {
         if access.context.version() < SEVERAL_GROUPS_FROM_VERSION {
             return fetch_one_group(self, access);
         }
+
         let refused_groups = take_refused(&mut self.groups, |group| {
             let code = access
                 .require(permission!(Describe on Group), &group.group_id)
@@ -92,6 +93,7 @@ impl Rule for OffsetFetchRequest {
                 partitions: partitions.collect(),
             })
         };
+
         let refused_topics: Vec<_> = self
             .groups
             .iter_mut()
@@ -126,11 +128,13 @@ fn fetch_one_group(
 ) -> Ruling<OffsetFetchResponse> {
     use offset_fetch::response::{OffsetFetchResponsePartition, OffsetFetchResponseTopic};
     let group = access.require(permission!(Describe on Group), &request.group_id);
+
     // Version 1 has no error for the group, so every partition says it.
     let has_group_error = access.context.version() >= 2;
     if let (Err(code), true) = (group, has_group_error) {
         return Err(refused!(OffsetFetchResponse, code));
     }
+
     let refused = request.topics.as_mut().map(|topics| {
         take_refused(topics, |topic| {
             let code = group.and_then(|()| access.require(permission!(Describe on Topic), &topic.name)).err()?;
@@ -140,6 +144,7 @@ fn fetch_one_group(
             Some(OffsetFetchResponseTopic { name: topic.name.clone(), partitions: partitions.collect() })
         })
     });
+
     if let Err(code) = group {
         return Err(refused!(OffsetFetchResponse, code, topics: refused.unwrap_or_default()));
     }
@@ -188,6 +193,7 @@ impl Rule for DescribeShareGroupOffsetsRequest {
                 DescribeShareGroupOffsetsResponseTopic as Topic,
             },
         };
+
         let refused_groups = take_refused(&mut self.groups, |group| {
             let code = access
                 .require(permission!(Describe on Group), &group.group_id)
@@ -196,6 +202,7 @@ impl Rule for DescribeShareGroupOffsetsRequest {
                 refused!(Group, code, group_id: group.group_id.clone(), error_message: message(code)),
             )
         });
+
         let refuse = |topic: &RequestTopic| {
             let code = access
                 .require(permission!(Describe on Topic), &topic.topic_name)
@@ -209,6 +216,7 @@ impl Rule for DescribeShareGroupOffsetsRequest {
                 partitions: partitions.collect(),
             })
         };
+
         let refused_topics: Vec<_> = self
             .groups
             .iter_mut()

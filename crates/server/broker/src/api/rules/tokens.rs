@@ -110,6 +110,7 @@ impl Rule for DescribeDelegationTokenRequest {
                         &format!("{}:{}", token.principal_type, token.principal_name),
                     )
             });
+
             if access.context.version() < REQUESTER_FROM_VERSION {
                 for token in &mut response.tokens {
                     (

@@ -26,6 +26,7 @@ impl Rule for FetchRequest {
         if !is_for_metadata && handlers::fetch::follower(access.context, self).is_none() {
             return Ok(None);
         }
+
         let Err(denied) = access.require_on_cluster(permission!(ClusterAction on Cluster)) else {
             return Ok(None);
         };
@@ -42,6 +43,7 @@ impl Rule for FetchRequest {
             ),
             false => (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         };
+
         let topics = self.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|wanted| {
                 refused!(PartitionData, each,
@@ -64,6 +66,7 @@ impl Rule for ListOffsetsRequest {
         if self.replica_id >= 0 && access.has_on_cluster(permission!(ClusterAction on Cluster)) {
             return Ok(None);
         }
+
         each(
             &mut self.topics,
             |response: &mut ListOffsetsResponse| &mut response.topics,
@@ -87,6 +90,7 @@ impl Rule for OffsetForLeaderEpochRequest {
         if access.has_on_cluster(permission!(ClusterAction on Cluster)) {
             return Ok(None);
         }
+
         each(
             &mut self.topics,
             |response: &mut OffsetForLeaderEpochResponse| &mut response.topics,
@@ -232,11 +236,13 @@ impl Rule for DeleteTopicsRequest {
             };
             Some(result(Some(name.clone()), TopicId::NONE.0, code))
         };
+
         let list: fn(&mut DeleteTopicsResponse) -> &mut Vec<_> = |response| &mut response.responses;
         // A version has one of the two lists.
         if self.topics.is_empty() {
             return each(&mut self.topic_names, list, by_name);
         }
+
         each(&mut self.topics, list, |topic| {
             match (&topic.name, TopicId(topic.topic_id)) {
                 (Some(name), id) if id.is_none() => by_name(name),

@@ -29,6 +29,7 @@ impl Rule for AddPartitionsToTxnRequest {
                 .map(|()| None)
                 .map_err(|code| refused!(AddPartitionsToTxnResponse, code));
         }
+
         let transaction = access.require(
             permission!(Write on TransactionalId),
             &self.v3_and_below_transactional_id,
@@ -45,6 +46,7 @@ impl Rule for AddPartitionsToTxnRequest {
         if transaction.is_ok() && allowed.iter().all(Result::is_ok) {
             return Ok(None);
         }
+
         let image = access.context.node().image();
         let results = topics.iter().zip(allowed).map(|(topic, allowed)| {
             let known = image.topic_named(&topic.name);
@@ -108,6 +110,7 @@ impl Rule for WriteTxnMarkersRequest {
         if access.has_on_cluster(permission!(Alter on Cluster)) {
             return Ok(None);
         }
+
         let Err(code) = access.require_on_cluster(permission!(ClusterAction on Cluster)) else {
             return Ok(None);
         };

@@ -45,6 +45,7 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
     let mut charged = Vec::new();
     let mut refused = Vec::new();
     let mut wait = Duration::ZERO;
+
     if quotas.is_set(QuotaType::Mutation) {
         request.retain(context.node(), &mut |name, partitions| {
             let cost = partitions as f64;
@@ -56,6 +57,7 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
                     .err()
                     .map_or(wait, |wait| wait.max(Duration::from_millis(1)));
             }
+
             let is_admitted = partitions == 0 || wait.is_zero();
             if is_admitted {
                 charged.push((name, cost));
@@ -65,10 +67,12 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
             is_admitted
         });
     }
+
     let mut response = handle(request).await;
     if charged.is_empty() && refused.is_empty() {
         return response;
     }
+
     let failed: HashSet<Name> = R::results(&response)
         .filter_map(|(name, code)| has_failed(code).then_some(name))
         .collect();
@@ -81,10 +85,12 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
     if !is_refusable || refund > 0.0 && !refused.is_empty() {
         wait = quotas.charge(QuotaType::Mutation, client, 0.0);
     }
+
     context.connection.throttle.mute(wait);
     if let Some(throttle_time_ms) = response.throttle_time_ms() {
         *throttle_time_ms = millis(wait).max(*throttle_time_ms);
     }
+
     R::add_refused(&mut response, refused);
     response
 }

@@ -42,6 +42,7 @@ impl Requests {
         if !request.topics.is_empty() {
             self.commit(request).await?;
         }
+
         if !step.elect.is_empty() {
             let topics =
                 step.elect
@@ -110,6 +111,7 @@ impl Requests {
         if resources.is_empty() {
             return Ok(());
         }
+
         let response = self
             .commit(IncrementalAlterConfigsRequest {
                 resources,

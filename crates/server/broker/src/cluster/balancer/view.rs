@@ -39,6 +39,7 @@ pub(in crate::cluster) fn of<'a>(
         broker.is_draining = is_on(DRAINING) || !registration.has_uncordoned_directory();
         cluster.brokers.insert(registration.id, broker);
     }
+
     for topic in topics {
         let name: Arc<str> = Arc::from(&*topic.name);
         for (index, found) in &topic.partitions {
@@ -76,6 +77,7 @@ pub(in crate::cluster) fn reassignments<'a>(
                 replicas,
             });
     }
+
     let topic = |(name, partitions)| ReassignableTopic {
         name: Text::copy_from(name),
         partitions,
@@ -124,6 +126,7 @@ impl SizeReader {
         };
         self.peers
             .set_addresses(image.brokers().filter_map(address).collect_map());
+
         for id in image
             .brokers()
             .filter(|broker| broker.is_active())
@@ -156,6 +159,7 @@ fn add_sizes(cluster: &mut Cluster, id: NodeId, response: &DescribeLogDirsRespon
             .iter()
             .filter(|directory| directory.error_code == ErrorCode::NONE.0)
     };
+
     // Directories with equal figures are on one volume.
     let volumes: BTreeSet<_> = online()
         .map(|found| (bytes(found.total_bytes), bytes(found.usable_bytes)))
@@ -165,6 +169,7 @@ fn add_sizes(cluster: &mut Cluster, id: NodeId, response: &DescribeLogDirsRespon
         .filter(|(total, _)| *total > 0)
         .map(|(total, free)| Disk { total, free });
     cluster.brokers.entry(id).or_default().disks = disks.collect();
+
     for topic in online().flat_map(|directory| &directory.topics) {
         let name: Arc<str> = Arc::from(&*topic.name);
         for replica in topic

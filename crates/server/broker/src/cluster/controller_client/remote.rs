@@ -113,6 +113,7 @@ impl RemoteController {
             Ok(answered) => answered?,
             Err(_) => return Err(last_failure.unwrap_or(Error::NoLeader)),
         };
+
         match response.error_code() {
             ErrorCode::NONE => Ok(response),
             code => Err(Error::Refused {
@@ -184,6 +185,7 @@ impl RemoteController {
                 // The one that was asked leads no more, and may never answer.
                 _ = self.feed.other_controller(Some(&controller)) => continue,
             };
+
             match response {
                 Ok(response) if response.error_code() != ErrorCode::NOT_CONTROLLER => {
                     return Ok(response);
@@ -198,6 +200,7 @@ impl RemoteController {
                 }
                 Err(error) => return Err(error.into()),
             }
+
             // Another leader ends the pause.
             let _ =
                 tokio::time::timeout(RETRY, self.feed.other_controller(Some(&controller))).await;

@@ -91,11 +91,13 @@ impl Instances {
         if instance.has_terminated {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         // The first push comes after a random part of the interval.
         let is_early = matches!(instance.last_request, Some((Request::Push, at)) if now < at + demand.interval);
         if is_early && !is_last {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
+
         (instance.last_request, instance.has_terminated) = (Some((Request::Push, now)), is_last);
         instance.must_ask = matches!(
             fault,
@@ -148,6 +150,7 @@ impl Instances {
                 .and_then(|old| old.report)
                 .map_or(0, |report| report.bytes);
         }
+
         if self.instances.len() >= MAX_INSTANCES && !self.instances.contains_key(&id) {
             // Those with values go last.
             let worth = |instance: &Instance| {
@@ -160,6 +163,7 @@ impl Instances {
             let median = *worths.select_nth_unstable(MAX_INSTANCES / 2).1;
             self.retain(|instance| worth(instance) > median);
         }
+
         let new = Instance {
             subscription_id,
             last_request: None,
@@ -168,6 +172,7 @@ impl Instances {
             expires: now,
             report: None,
         };
+
         let instance = self.instances.entry(id).or_insert(new);
         if !instance.has_terminated {
             instance.expires = now + MIN_EXPIRY.max(3 * demand.interval);
@@ -232,6 +237,7 @@ impl Series {
         labels.retain(|(name, value)| !value.is_empty() && !OWN_LABELS.contains(&name.as_str()));
         labels.cold_sort_by(|a, b| a.0.cmp(&b.0));
         labels.dedup_by(|a, b| a.0 == b.0);
+
         let name = point
             .name
             .strip_prefix("org.apache.kafka.")
@@ -297,6 +303,7 @@ mod tests {
             Err(unknown)
         );
         assert_eq!(instances.get(id, &demand(20), at(13)), Ok(()));
+
         let pushes = [false, true, false]
             .map(|is_last| instances.push(id, &demand(20), (is_last, None), at(14)));
         assert_eq!(pushes, [Ok(()), Ok(()), Err(ErrorCode::INVALID_REQUEST)]);
@@ -319,6 +326,7 @@ mod tests {
             };
             stored += usize::from(number < 100 && instances.store(id, report, now));
         }
+
         let (count, reports) = instances.reports(Duration::ZERO);
         assert!(count <= MAX_INSTANCES);
         assert_eq!((stored, reports.len()), (64, 64));

@@ -62,6 +62,7 @@ fn read_metric<'a>(
             _ => {}
         }
     }
+
     let Some(data) = data else { return Ok(false) };
     let has = |number, wanted| {
         fields(data).any(
@@ -70,6 +71,7 @@ fn read_metric<'a>(
     };
     let is_counter = has(2, CUMULATIVE) && has(3, 1);
     let inherited = attributes.len();
+
     for point in messages(data, 1) {
         let point = point?;
         let mut value = None;
@@ -80,6 +82,7 @@ fn read_metric<'a>(
                 _ => {}
             }
         }
+
         read_attributes(point, 7, attributes)?;
         if let Some(value) = value {
             on_point(Point {
@@ -194,6 +197,7 @@ mod tests {
                 &attribute(7, b"node", &[3 << 3, 5]),
             ],
         );
+
         let sum = message(
             2,
             &[
@@ -201,6 +205,7 @@ mod tests {
                 &message(7, &[&point, &[2 << 3, 2, 3 << 3, 1]]),
             ],
         );
+
         let point = message(1, &[&[4 << 3 | 1], &0.5_f64.to_le_bytes()]);
         let gauge = message(2, &[&message(1, &[b"rate"]), &message(5, &[&point])]);
         let resource = message(1, &[&attribute(1, b"group", &message(1, &[b"g"]))]);
@@ -211,6 +216,7 @@ mod tests {
                 &message(2, &[&sum, &gauge, &message(2, &[&message(9, &[])])]),
             ],
         );
+
         let mut points = Vec::new();
         let skipped = read(&data, &mut |Point {
                                             name,
@@ -228,6 +234,7 @@ mod tests {
             ]
         );
         assert_eq!(skipped, Ok(1));
+
         for at in 1..data.len() {
             assert_eq!(read(&data[..at], &mut |_| {}), Err(Malformed));
             let mut changed = data.clone();

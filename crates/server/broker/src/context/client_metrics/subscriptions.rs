@@ -53,6 +53,7 @@ impl Subscription {
             };
             Ok((name.trim().to_owned(), regex.map_err(invalid)?))
         };
+
         let interval = list("interval.ms").next().and_then(|ms| ms.parse().ok());
         Ok(Self {
             prefixes: list("metrics").map(str::to_owned).collect(),
@@ -74,6 +75,7 @@ impl Demand {
             prefixes: BTreeSet::new(),
             interval: DEFAULT_INTERVAL,
         };
+
         for subscription in subscriptions
             .iter()
             .filter(|subscription| subscription.selectors.iter().all(matches))
@@ -83,6 +85,7 @@ impl Demand {
                 .extend(subscription.prefixes.iter().cloned());
             demand.interval = demand.interval.min(subscription.interval);
         }
+
         if demand.prefixes.contains(ALL) {
             demand.prefixes.retain(|prefix| prefix == ALL);
         }
@@ -132,6 +135,7 @@ mod tests {
             ["*", "", "client_id=all"],
         ];
         let subscriptions = subscriptions.map(|values| subscription(values).unwrap());
+
         for (id, software, expected) in [
             ("app-1", "java", "a. b. c. 1"),
             ("app-1", "rust", "a. b. 2"),

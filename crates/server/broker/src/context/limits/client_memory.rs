@@ -135,6 +135,7 @@ impl ClientMemory {
             is_leaving: AtomicBool::new(false),
             close: Notify::new(),
         });
+
         let mut holders = self.holders.lock();
         let number = holders.next_number;
         holders.next_number += 1;
@@ -156,6 +157,7 @@ impl ClientMemory {
         if !self.is_time_to_look(self.ms(now)) {
             return;
         }
+
         let patient_since = self.ms(now.checked_sub(STALL_TIMEOUT).unwrap_or(now));
         let holders = self.holders.lock();
         let staying = holders
@@ -166,6 +168,7 @@ impl ClientMemory {
             staying.map(|holder| HolderSnapshot::of(holder)).collect();
         let most_wanted = staying.iter().map(|seen| seen.wanted).max().unwrap_or(0);
         let for_others = self.for_requests().saturating_sub(most_wanted);
+
         if total(&staying) > for_others {
             staying.cold_sort_by_key(|seen| seen.waits_since);
             // More than one needs, as others will follow.
@@ -173,6 +176,7 @@ impl ClientMemory {
                 seen.waits_since <= patient_since
             });
         }
+
         staying.cold_sort_by_key(|seen| Reverse(seen.size));
         self.close(&mut staying, self.limit, |seen| seen.waits_since != BUSY);
         staying.retain(|seen| seen.wanted > 0);
@@ -407,6 +411,7 @@ mod tests {
         let an_hour_ago = Instant::now().checked_sub(Duration::from_secs(3600));
         Arc::get_mut(&mut memory).expect("nobody else has it").begun =
             an_hour_ago.expect("a machine that runs");
+
         let all = waiting(&memory, [2000, 1000, 4_000_000, 4_000_000]);
         all[3].set(2 * UNIT);
         let busy = memory.holding();
@@ -414,6 +419,7 @@ mod tests {
         assert!(!all.iter().any(must_close), "three quarters are used");
         busy.set(UNIT + 1);
         assert_eq!(all.each_ref().map(must_close), [true, true, false, false]);
+
         // Those that are leaving are not counted again.
         busy.set(5 * UNIT);
         assert_eq!(all.each_ref().map(must_close), [true, true, false, false]);

@@ -282,10 +282,12 @@ impl ConnectionLimits {
         {
             return Err(LimitReached::ForAddress);
         }
+
         let is_full = open.connections.len() >= open.limits.total && !open.is_first(listener);
         if is_full || open.by_listener[listener] >= open.limits.listeners[listener].total {
             return Err(LimitReached::ForNow);
         }
+
         let number = open.next_number;
         let (close, closing) = oneshot::channel();
         let last_active = Arc::new(AtomicU64::new(self.ms(Instant::now())));
@@ -406,6 +408,7 @@ mod tests {
             limits.admit(CLIENTS, ip(1)).err(),
             Some(LimitReached::ForAddress)
         );
+
         let _second = limits.admit(CLIENTS, ip(2)).expect("another address");
         let _third = limits
             .admit(CLIENTS, ip(2))
@@ -459,14 +462,17 @@ mod tests {
             limits.admit(CLIENTS, ip(1)).err(),
             Some(LimitReached::ForNow)
         );
+
         let mut broker = limits.admit(BROKERS, ip(1)).expect("it goes first");
         assert_eq!(
             [&mut silent, &mut busy, &mut broker].map(must_go),
             [true, false, false]
         );
         drop(silent);
+
         let _another = limits.admit(BROKERS, ip(1)).expect("it goes first");
         assert_eq!([&mut busy, &mut broker].map(must_go), [true, false]);
+
         // With none but brokers there is nobody to send away.
         let _third = limits.admit(BROKERS, ip(1));
         assert!(!must_go(&mut broker));
@@ -482,6 +488,7 @@ mod tests {
                     .expect("there is no limit")
             })
             .collect();
+
         for (age, permit) in permits.iter().enumerate() {
             permit.last_active.store(age as u64, Relaxed);
         }
@@ -506,6 +513,7 @@ mod tests {
             ("quota.window.num", "2"),
             ("quota.window.size.seconds", "100"),
         ];
+
         // One window of 100 seconds at one in a second.
         let wait_of = |settings: &[(&str, &str)], listener, count| {
             let limits = ConnectionLimits::new(limits(&[settings, &windows].concat()));

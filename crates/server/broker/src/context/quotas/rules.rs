@@ -105,6 +105,7 @@ impl Rules {
         let Some(quota_type) = quota_type.filter(|_| limit > 0.0) else {
             return;
         };
+
         let part = |name: &str| {
             entity
                 .parts()
@@ -112,6 +113,7 @@ impl Rules {
                 .find(|part| &*part.0 == name)
                 .map(|part| part.1.as_deref())
         };
+
         if quota_type == QuotaType::Connection {
             let address =
                 part("ip").and_then(|name| name.map(str::parse::<IpAddr>).transpose().ok());
@@ -120,6 +122,7 @@ impl Rules {
             );
             return;
         }
+
         let users = self.clients.entry(quota_type).or_default();
         let ids = match part("user") {
             Some(Some(user)) => users.named.entry(user.to_owned()).or_default(),
@@ -154,6 +157,7 @@ impl Rules {
             },
             limit,
         };
+
         let by_id = |ids: &ByClientId| ids.named.get(client.id).copied().or(ids.default);
         let by_user = |ids: &ByClientId| {
             let pair = by_id(ids).map(|limit| quota(Some(client.user), Some(client.id), limit));
@@ -210,6 +214,7 @@ mod tests {
         let mut limit = 0.0;
         rules.insert(&entity(&[("user", "other")]), "producer_byte_rate", 100.0);
         assert_eq!(rules.of_client(QuotaType::Produce, client), None);
+
         for (user_part, id_part, sharing) in [
             ("-", "*", id),
             ("-", "c", id),
@@ -232,6 +237,7 @@ mod tests {
                 (limit, sharing)
             );
         }
+
         assert!(
             !rules.has(QuotaType::Fetch) && rules.of_client(QuotaType::Fetch, client).is_none()
         );

@@ -108,6 +108,7 @@ impl Exchange {
                     (_, Err(reason)) => reason,
                     (Err(_), Ok(_)) => "wrong password",
                 };
+
                 // Clients and scripts look for Kafka's text.
                 let message = format!(
                     "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
@@ -140,6 +141,7 @@ fn verify_plain(users: &BTreeMap<String, String>, message: &[u8]) -> Result<Step
             reason,
         });
     }
+
     Ok(Step::Done(
         Vec::new(),
         Login {
@@ -183,6 +185,7 @@ fn user_credential(
             stored_key: stored.stored_key.to_vec(),
             server_key: stored.server_key.to_vec(),
         });
+
     let own = verifier
         .own_user
         .iter()
@@ -215,6 +218,7 @@ async fn token_credential(
             Err("delegation tokens need `delegation.token.secret.key`"),
         );
     };
+
     let password = security::delegation::password(secret, id);
     let credential =
         on_read_thread(move || Credential::of(hash, &password, decoy.salt, ITERATIONS)).await;
@@ -254,6 +258,7 @@ async fn verify_token(
     request
         .check_identity(&subject)
         .map_err(|error| Failure::public(&error))?;
+
     let claims = jwt::unverified_claims(&request.token).unwrap_or_default();
     // Entra ID sends a link in place of many groups (OpenID Connect Core, section 5.6.2). The user would escape their denials.
     if !groups_claim.is_empty() && claims["_claim_names"].get(groups_claim.as_str()).is_some() {
@@ -265,6 +270,7 @@ async fn verify_token(
             ..Failure::public(&reason)
         });
     }
+
     let principal = Identity::new(
         format!("User:{subject}"),
         &group_names(&claims, groups_claim),

@@ -116,8 +116,10 @@ impl KeySource {
             Some((began, _)) => sleep_until(*began + MIN_INTERVAL).await,
             None => {}
         }
+
         let began = Instant::now();
         let earlier = last.take().and_then(|(_, failure)| failure);
+
         // The caller may be dropped during the fetch.
         *last = Some((began, Some(String::new())));
         let keys = parse(&self.endpoint, self.endpoint.get().await);
@@ -162,6 +164,7 @@ pub(super) fn expectations(settings: &OAuthBearerConfig) -> Result<Expectations,
             ));
         }
     }
+
     Ok(Expectations {
         issuer,
         audiences,

@@ -121,6 +121,7 @@ impl SecureListener {
             }),
             failure: Mutex::default(),
         };
+
         if let Some(loaded) = listener.prepare(settings)? {
             listener.install(loaded);
         }
@@ -193,6 +194,7 @@ impl SecureListener {
         if inputs == old.inputs {
             return Ok(None);
         }
+
         let target = self.outbound.as_ref().map(|(target, _)| *target);
         let mut tls = old.tls.clone();
         let mut mechanisms = old.mechanisms.clone();
@@ -205,6 +207,7 @@ impl SecureListener {
             }
             tls = Some(Arc::new(new));
         }
+
         if let Some((_, _, modules)) = inputs
             .sasl
             .as_ref()
@@ -220,6 +223,7 @@ impl SecureListener {
             };
             own_sasl = target.map(own).transpose()?;
         }
+
         Ok(Some(Loaded {
             inputs,
             tls,

@@ -34,6 +34,7 @@ impl LoginModules {
             .iter()
             .chain(in_use)
             .collect();
+
         for mechanism in Mechanism::ALL
             .into_iter()
             .filter(|known| in_use.iter().any(|name| *name == known.name()))
@@ -64,6 +65,7 @@ impl LoginModules {
                             listener,
                         )?);
                     }
+
                     let last_resort = general
                         .sasl_jaas_config
                         .as_deref()
@@ -122,6 +124,7 @@ fn section(
     else {
         return Ok(Vec::new());
     };
+
     let text = fs::read_to_string(path)
         .map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
     let mut sections =
@@ -130,6 +133,7 @@ fn section(
     let mut modules = own
         .or_else(|| sections.remove("KafkaServer"))
         .unwrap_or_default();
+
     for value in modules
         .iter_mut()
         .flat_map(|module| module.options.values_mut())
@@ -155,6 +159,7 @@ mod tests {
             r#"KafkaServer { M required a="${secret}!"; }; inner.KafkaServer { N required a=b; };"#,
         )
         .unwrap();
+
         let options = format!(
             "-Xmx1g -Djava.security.auth.login.config={}",
             path.display()

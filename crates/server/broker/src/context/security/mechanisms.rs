@@ -74,6 +74,7 @@ impl SaslMechanisms {
         if general.sasl_enabled_mechanisms.is_empty() {
             return Err("`sasl.enabled.mechanisms` is empty, so nobody could connect".to_owned());
         }
+
         let mut key_source = old.and_then(|old| old.key_source.clone());
         let mut enabled = Vec::new();
         for name in &general.sasl_enabled_mechanisms {
@@ -121,6 +122,7 @@ impl SaslMechanisms {
                     })
                 }
             };
+
             let max_session = u64::try_from(
                 settings
                     .sasl(listener, Some(name))
@@ -136,6 +138,7 @@ impl SaslMechanisms {
                 verifier,
             }));
         }
+
         Ok(Self {
             enabled,
             max_request_size: general.sasl_server_max_receive_size.as_usize(),

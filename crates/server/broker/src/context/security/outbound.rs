@@ -38,12 +38,14 @@ pub(super) fn sasl(
             general.sasl_mechanism_controller_protocol,
         ),
     };
+
     let mechanism: Mechanism = name.parse().map_err(|error| format!("`{key}`: {error}"))?;
     if served.is_some_and(|served| served.get(&name).is_none()) {
         return Err(format!(
             "`{key}` is {name}; add that to `sasl.enabled.mechanisms`"
         ));
     }
+
     let options = modules.get(mechanism);
     let option = |option: &str| {
         options
@@ -59,6 +61,7 @@ pub(super) fn sasl(
                 format!("this node has no {option} for other nodes; {advice}")
             })
     };
+
     let scram = || {
         let is_delegation_token =
             option("tokenauth").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
@@ -68,6 +71,7 @@ pub(super) fn sasl(
             is_delegation_token,
         })
     };
+
     match mechanism {
         Mechanism::Plain => Ok(Sasl::Plain {
             username: option("username")?,

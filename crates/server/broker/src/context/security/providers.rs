@@ -22,6 +22,7 @@ pub(crate) fn resolve(file: &Properties, dynamic: &Properties) -> Result<Propert
         .flat_map(|names| names.split(','))
         .map(str::trim);
     let mut resolved = file.clone();
+
     for name in names {
         let begin = format!("${{{name}:");
         if let Some((key, _)) = dynamic.iter().find(|(_, value)| value.contains(&begin)) {
@@ -29,6 +30,7 @@ pub(crate) fn resolve(file: &Properties, dynamic: &Properties) -> Result<Propert
                 "`{key}` has `{begin}...}}`, which is filled in only in the broker's file"
             ));
         }
+
         let class = file
             .get(&format!("config.providers.{name}.class"))
             .map_or("", |class| class.trim());
@@ -41,6 +43,7 @@ pub(crate) fn resolve(file: &Properties, dynamic: &Properties) -> Result<Propert
             config::check_override(key, value).map_err(|error| error.to_string())?;
         }
     }
+
     resolved.extend(dynamic.clone());
     Ok(resolved)
 }
@@ -102,6 +105,7 @@ mod tests {
             config::parse_properties(&text.replace("DIR", &folder.path().display().to_string()))
                 .unwrap()
         };
+
         let password = |value| {
             resolve(&file(value), &Properties::new())
                 .map(|all| all["listener.name.a.ssl.key.password"].clone())
@@ -110,6 +114,7 @@ mod tests {
             password("a${f:DIR/secrets:key}b${x:y}").as_deref(),
             Ok("ahushb${x:y}")
         );
+
         for (value, said) in [
             ("${f:DIR/secrets:other}", "has no `other`"),
             ("${f:DIR/none:key}", "cannot read"),
@@ -117,6 +122,7 @@ mod tests {
         ] {
             assert!(password(value).unwrap_err().contains(said), "{value}");
         }
+
         let error = resolve(&file(""), &file("${f:DIR/secrets:key}")).unwrap_err();
         assert!(error.ends_with("only in the broker's file"), "{error}");
     }

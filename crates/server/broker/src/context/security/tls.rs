@@ -44,6 +44,7 @@ impl ListenerTls {
         if is_served && stores.identity.is_none() {
             return Err("TLS needs a certificate; set `ssl.keystore.location`".to_owned());
         }
+
         // Anybody can get a certificate for some name from the issuers that the operating system trusts.
         if client_auth != ClientAuth::None && matches!(stores.roots, Roots::System) {
             return Err(
@@ -51,6 +52,7 @@ impl ListenerTls {
                     .to_owned(),
             );
         }
+
         let server = stores
             .identity
             .as_ref()
@@ -65,6 +67,7 @@ impl ListenerTls {
             .transpose()
             .map_err(text)?;
         let mut distrust = None;
+
         if let Some(server) = server.as_ref().filter(|_| is_between_nodes) {
             let client = Tls {
                 check_host_name: false,
@@ -76,6 +79,7 @@ impl ListenerTls {
                 .err()
                 .map(|error| error.to_string());
         }
+
         let users = CertificateUsers::new(
             &ssl.ssl_principal_mapping_rules,
             ssl.mainstem_certificate_groups_attribute
@@ -134,6 +138,7 @@ impl ListenerTls {
                     new.subject, before.subject
                 ));
             }
+
             let kept = alternative_names(new);
             let lost = alternative_names(before)
                 .into_iter()
@@ -144,6 +149,7 @@ impl ListenerTls {
                 ));
             }
         }
+
         self.distrust()
             .filter(|_| old.distrust.is_none())
             .map_or(Ok(()), Err)
@@ -220,6 +226,7 @@ pub(super) fn stores(ssl: &SslConfig) -> Result<Tls, String> {
             ));
         }
     }
+
     let texts = (
         text(&ssl.ssl_keystore_certificate_chain),
         text(&ssl.ssl_keystore_key),
@@ -239,6 +246,7 @@ pub(super) fn stores(ssl: &SslConfig) -> Result<Tls, String> {
             );
         }
     };
+
     let roots = match (
         file(&ssl.ssl_truststore_location),
         text(&ssl.ssl_truststore_certificates),

@@ -15,6 +15,7 @@ impl GroupCoordinator {
         if image.all_unclean_elections().next().is_none() {
             return Ok(());
         }
+
         let offsets = self
             .shard_of(group_id)?
             .inspect(|shard| shard.unchecked_offsets(group_id));
@@ -31,6 +32,7 @@ impl GroupCoordinator {
             .unzip();
         let cuts = self.epoch_ends.find(epochs).await;
         offsets.retain(|(id, committed)| cuts.get(id).is_some_and(|cut| *cut < committed.offset));
+
         let log_ends = self
             .epoch_ends
             .find(
@@ -44,6 +46,7 @@ impl GroupCoordinator {
         if offsets.is_empty() {
             return Ok(());
         }
+
         let offsets = offsets
             .into_iter()
             .map(|(id, committed)| (committed, cuts[&id]))

@@ -33,6 +33,7 @@ pub(super) fn updated(
     for topic in changed_topics(image, changes) {
         cluster.set_topic(with_racks(image, topic));
     }
+
     let mut has_changed = changes.features || cluster.topics_version() != before.topics_version();
     for resource in &changes.configs {
         match resource.resource_type {
@@ -42,6 +43,7 @@ pub(super) fn updated(
         }
         has_changed = true;
     }
+
     cluster.set_features(image.features().map(|(name, level)| (name.clone(), level)));
     cluster.set_metadata_offset(image.last_offset().0);
     has_changed.then_some(cluster)
@@ -83,6 +85,7 @@ fn changed_topics<'a>(image: &'a MetadataImage, changes: &'a Changes) -> Vec<&'a
     if changes.brokers.iter().any(changes_rack) {
         return image.topics().collect();
     }
+
     let moved = changes.partitions.iter().filter(|update| {
         update
             .before

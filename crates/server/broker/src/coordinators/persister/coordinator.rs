@@ -83,6 +83,7 @@ impl ShareCoordinator {
         if checks.is_empty() {
             return self.begin_checked(operations);
         }
+
         let coordinator = self.clone();
         Box::pin(async move {
             let failed = coordinator.rewind(checks).await;
@@ -136,6 +137,7 @@ impl ShareCoordinator {
             .image()
             .partition(key.topic_id, key.partition)
             .map(|known| known.leader_epoch);
+
         // The shard refuses a negative index. State must be removable whatever became of its topic.
         if leader_epoch.is_none() && key.partition >= 0 && operation != Operation::Delete {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into());
@@ -143,6 +145,7 @@ impl ShareCoordinator {
         if matches!(operation, Operation::Read(_)) {
             self.replace_lost_state(&shard, &key);
         }
+
         let request = match (operation, leader_epoch) {
             (
                 Operation::Initialize {
@@ -186,11 +189,13 @@ async fn prune(node: Arc<NodeContext>, shard: Arc<CoordinatorShard<StateShard>>,
     if !topics.is_empty() {
         shard.notify(Request::ForgetTopics(topics));
     }
+
     let partition = &shard.partition;
     if before <= partition.log.log_start_offset() || partition.committed(after).await != Ok(Ok(()))
     {
         return;
     }
+
     // A high watermark of a later epoch can pass `after` without these records.
     if !shard.is_closed()
         && let Err(error) = partition.delete_records(before)

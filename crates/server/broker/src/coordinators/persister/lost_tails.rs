@@ -46,6 +46,7 @@ impl ShareCoordinator {
         else {
             return Ok(None);
         };
+
         let current = partition.leader_epoch;
         // A leader on another broker can learn of its election first.
         if partition.replicas != [self.node.node_id]
@@ -59,6 +60,7 @@ impl ShareCoordinator {
                 message,
             ));
         }
+
         // Kafka and earlier releases can store an outdated epoch. So without a cause for a loss, only the end of the log counts.
         let has_cause = had_unclean_election(&image, &key, extent)
             || partition.replicas.len() == 1 && extent.is_epoch_current;
@@ -105,6 +107,7 @@ impl ShareCoordinator {
                     .collect(),
             )
             .await;
+
         let mut failed = BTreeSet::new();
         for check in checks {
             let is_right = match ends.get(&id(&check.key)) {
@@ -135,6 +138,7 @@ impl ShareCoordinator {
         };
         self.shard_of(key).ok()?.submit(request).ok()?.await.ok()?;
         self.epoch_ends.rewinds.fetch_add(1, Relaxed);
+
         let topic = self.node.image().topic(key.topic_id)?.name.clone();
         tracing::warn!(
             group = %key.group_id, %topic, partition = key.partition, from = %extent.end, to = %end,

@@ -47,6 +47,7 @@ pub(super) async fn send(
             })
         }};
     }
+
     let response = match operations.first().map(|(_, operation)| operation) {
         None => return Vec::new(),
         Some(Operation::Initialize { .. }) => exchange!(
@@ -100,6 +101,7 @@ pub(super) async fn send(
             |_| ShareState::default()
         ),
     };
+
     let unavailable = |reason: &dyn std::fmt::Display| {
         let message = format!("the share coordinator on broker {broker} did not respond: {reason}");
         Err(ShareError::new(
@@ -107,6 +109,7 @@ pub(super) async fn send(
             message,
         ))
     };
+
     let result = |id: &PartitionId| match &response {
         Ok(results) => results
             .get(id)

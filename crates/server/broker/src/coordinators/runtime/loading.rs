@@ -29,6 +29,7 @@ pub(super) fn load<C: Coordinator>(
     let mut from = log.log_start_offset();
     let end = log.log_end_offset();
     let mut records = 0;
+
     while from < end && !is_closed() {
         let read = match log.read(Read {
             from,
@@ -46,10 +47,12 @@ pub(super) fn load<C: Coordinator>(
             }
             read => read?,
         };
+
         if read.chunks.is_empty() {
             break;
         }
         from = read.next_offset;
+
         let bytes = read
             .chunks
             .into_iter()
@@ -65,12 +68,14 @@ pub(super) fn load<C: Coordinator>(
             });
         }
     }
+
     if let Some(gap) = log.missing_from(base::Offset::ZERO) {
         if must_be_whole() {
             return Ok(None);
         }
         tracing::warn!(partition = %log.partition(), from = %gap.from, to = %gap.to, "{name} state is lost");
     }
+
     driver.core_mut().replayed_to(end);
     if records > 0 {
         let took_ms = begun.elapsed().as_millis();
@@ -107,6 +112,7 @@ fn replay<C: Coordinator>(
             }
             continue;
         }
+
         let Some(key) = record.key else { continue };
         let record = CoordinatorRecord {
             key: Bytes::copy_from_slice(key),

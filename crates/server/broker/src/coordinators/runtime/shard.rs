@@ -212,6 +212,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
             ..
         } = self.options;
         let mut failures = 0_u32;
+
         while !self.is_closed() {
             let shard = self.clone();
             let driver = Driver::new(new_state_machine(), commit_timeout);
@@ -233,6 +234,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
                 Err(error) => error,
             };
             failures = failures.saturating_add(1);
+
             let pause = RELOAD.wait(failures, rand::random());
             let partition = self.partition.index;
             let retry_in_ms = pause.as_millis();
@@ -243,6 +245,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
                 inner.has_failed = true;
                 inner.deferred.clear();
             }
+
             // Only `close` wakes the waiter before the shard runs.
             let _ = tokio::time::timeout(pause, self.waiter.changed()).await;
         }
@@ -315,6 +318,7 @@ impl<C: StateMachine> Inner<C> {
         let driver = self.driver.as_mut().ok_or(reason)?;
         let token = Token(self.next_token);
         self.next_token += 1;
+
         let mut outcome = driver.step(
             &mut PartitionLog {
                 flush,
@@ -324,6 +328,7 @@ impl<C: StateMachine> Inner<C> {
             token,
             request,
         );
+
         if flush == Flush::Deferred {
             self.flush_at.get_or_insert(now.instant + MAX_FLUSH_DELAY);
         }
@@ -331,11 +336,13 @@ impl<C: StateMachine> Inner<C> {
         if wake_at.is_some_and(|at| self.wake_at.is_none_or(|planned| at < planned)) {
             shard.waiter.wake();
         }
+
         let own = outcome
             .answers
             .extract_if(.., |answer| answer.token == token)
             .next();
         self.deliver(outcome);
+
         let submission = match own {
             Some(answer) => Submission::Ready(answer.reply),
             None => {
@@ -346,6 +353,7 @@ impl<C: StateMachine> Inner<C> {
                 Submission::Waiting(receiver)
             }
         };
+
         // Any response may depend on the deferred records.
         if !self.waiting.is_empty() && self.flush_at.take().is_some() {
             shard.partition.request_flush();
@@ -363,6 +371,7 @@ impl<C: StateMachine> Inner<C> {
         if self.flush_at.take_if(|at| *at <= now.instant).is_some() {
             shard.partition.request_flush();
         }
+
         // A time that is no longer needed stays. Otherwise each request would wake the task to tell it its commit deadline.
         let planned = self.wake_at.filter(|at| *at > now.instant);
         self.wake_at = [driver.wake_at(), self.flush_at, planned]
@@ -416,6 +425,7 @@ impl coordinator::Log for PartitionLog<'_> {
                 .producer(producer.id, producer.epoch, NO_SEQUENCE)
                 .transactional();
         }
+
         for record in records {
             let appended = builder.append(&NewRecord {
                 timestamp: self.now.unix_ms,
@@ -425,12 +435,14 @@ impl coordinator::Log for PartitionLog<'_> {
             });
             appended.map_err(|_| Refusal::TooLarge)?;
         }
+
         let mut append = Append::new(builder.build(), self.leader_epoch, self.now.unix_ms);
         append.origin = AppendOrigin::Coordinator;
         let appended = match self.flush {
             Flush::Immediate => self.partition.append(append),
             Flush::Deferred => self.partition.append_unflushed(append),
         };
+
         match appended {
             Ok(info) => Ok(info.first_offset),
             Err(storage::Error::BatchTooLarge { .. }) => Err(Refusal::TooLarge),

@@ -150,10 +150,12 @@ async fn unflushed_records_are_committed_with_the_next_request_or_by_themselves(
     server
         .connect()
         .create_with("t", 1, &[("mainstem.durability", "flush")]);
+
     let partition = server.services().topics.partition("t", 0).unwrap();
     let threads = server.node().host.threads.clone();
     let runtime = CoordinatorRuntime::new(OPTIONS, threads, Counter::default, |_, _| {});
     runtime.lead(&partition);
+
     let shard = runtime.shard(0).unwrap();
     shard.notify_unflushed(Request::Increment { remaining: 0 });
     assert_eq!(

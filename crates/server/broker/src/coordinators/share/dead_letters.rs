@@ -68,6 +68,7 @@ impl DeadLetterWriter {
         let partition = loaded.partition.log.partition();
         let mut queue = VecDeque::new();
         let mut backoff = FIRST_BACKOFF;
+
         // After a refusal, the records that were waiting then are written one by one.
         let mut singles = 0;
         while !loaded.is_closed() && loaded.partition.leads() {
@@ -77,6 +78,7 @@ impl DeadLetterWriter {
                 };
                 queue.push_back(letters);
             }
+
             queue.extend(std::iter::from_fn(|| receiver.try_recv().ok()));
             let max_records = if singles > 0 { 1 } else { i32::MAX };
             let count = match Box::pin(self.write(&loaded, &queue, max_records)).await {
@@ -168,6 +170,7 @@ impl DeadLetterWriter {
                 "`{name}` cannot be a dead letter queue; set errors.deadletterqueue.topic.name to a name that begins with `{prefix}`"
             ));
         }
+
         if image.topic_id(name).is_some() {
             // The table of topics must not be older than the group's settings.
             self.node.wait_until_applied(image.last_offset()).await;
@@ -178,6 +181,7 @@ impl DeadLetterWriter {
                 "topic `{name}` does not exist; create it, or set errors.deadletterqueue.auto.create.topics.enable=true"
             ));
         }
+
         let topic = self
             .topics
             .load()
@@ -201,6 +205,7 @@ impl DeadLetterWriter {
             name: Text::from_static(name),
             value: Some(Text::from_static(value)),
         });
+
         let topic = CreatableTopic {
             name: Text::copy_from(name),
             num_partitions: -1,
@@ -208,6 +213,7 @@ impl DeadLetterWriter {
             configs: configs.into(),
             ..Default::default()
         };
+
         let request = CreateTopicsRequest {
             topics: vec![topic],
             timeout_ms: TIMEOUT_MS.into(),
@@ -220,6 +226,7 @@ impl DeadLetterWriter {
         let Some(result) = response.topics.first() else {
             return Ok(());
         };
+
         let code = match ErrorCode(result.error_code) {
             ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS => return Ok(()),
             // Brokers are away, and will be back.

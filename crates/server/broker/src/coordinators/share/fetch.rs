@@ -69,10 +69,12 @@ impl SharePartitions {
                 .iter()
                 .for_each(|loaded| loaded.request_verification());
         }
+
         let mut results = BTreeMap::new();
         if limits.max_records <= 0 || limits.max_bytes == 0 {
             return results;
         }
+
         let settings = self.shared.node.group_settings(session.group_id.as_str());
         let read_committed = settings
             .share_isolation_level
@@ -85,6 +87,7 @@ impl SharePartitions {
             bytes: 0,
             records: 0,
         };
+
         let waiter = Arc::new(Waiter::default());
         let mut sources: BTreeMap<usize, Arc<LoadedPartition>> = BTreeMap::new();
         let mut due: BTreeSet<usize> = (0..partitions.all.len()).collect_set();
@@ -105,11 +108,13 @@ impl SharePartitions {
                     Err(error) => drop(results.insert(partitions.all[place], Err(error))),
                 }
             }
+
             let is_last_look = Instant::now() >= deadline;
             if limits.min_bytes > 1 {
                 let is_ready = is_last_look || fetch.has_min_bytes(&sources).await;
                 due = sources.keys().copied().filter(|_| is_ready).collect_set();
             }
+
             for place in due {
                 let Some(loaded) = sources.get(&place) else {
                     continue;
@@ -120,6 +125,7 @@ impl SharePartitions {
                 results.insert(partitions.all[place], result);
                 sources.remove(&place);
             }
+
             if fetch.records > 0 || is_last_look || sources.is_empty() {
                 break;
             }
@@ -138,6 +144,7 @@ impl SharePartitions {
                     .collect_set(),
             };
         }
+
         if fetch.records > 0 && !self.sessions.lock().contains(session) {
             // The session was closed on another connection while records were read.
             self.release(session);
@@ -217,6 +224,7 @@ impl Fetch<'_> {
             {
                 break;
             }
+
             let read = Read {
                 max_bytes: piece_bytes.min(room),
                 ..read
@@ -226,6 +234,7 @@ impl Fetch<'_> {
                 Err(_) if !records.is_empty() => break,
                 checked => checked?,
             }
+
             let piece = match piece {
                 Ok(piece) if piece.size == 0 || (taken > 0 && piece.size > room) => break,
                 Ok(piece) => piece,
@@ -258,6 +267,7 @@ impl Fetch<'_> {
             }
             piece_bytes = MAX_PIECE_BYTES.min(piece_bytes * 2);
         }
+
         self.bytes += records.len();
         self.records += acquisition.count();
         Ok((!records.is_empty()).then(|| Fetched {

@@ -207,6 +207,7 @@ impl LoadedPartition {
             let partition = self.partition.log.partition();
             tracing::warn!(%group, %partition, offsets = counts.skipped, "records were deleted before a share group completed them");
         }
+
         if has_changed {
             self.waiters.wake_all();
         }

@@ -129,6 +129,7 @@ fn piece_of((found, aborted): TierRecords, read_committed: bool) -> Result<Piece
             )
         })
         .collect_map();
+
     let is_aborted = |batch: &RecordBatch| {
         let of_producer =
             (batch.producer_id.0, Offset::ZERO)..=(batch.producer_id.0, batch.base_offset);
@@ -138,6 +139,7 @@ fn piece_of((found, aborted): TierRecords, read_committed: bool) -> Result<Piece
                 .next_back()
                 .is_some_and(|(_, end)| batch.base_offset < *end)
     };
+
     let mut piece = Piece {
         size: found.size,
         ..Piece::default()

@@ -41,6 +41,7 @@ pub(super) async fn run(
         stored: None,
         review_at: Instant::now() + REVIEW_INTERVAL,
     };
+
     let failure = task.serve().await.err().map(for_consumers);
     loaded.close(failure);
     let mut all = shared.loaded.lock();
@@ -100,6 +101,7 @@ impl Task<'_> {
                 self.review_at = Instant::now() + REVIEW_INTERVAL;
                 loaded.request_verification();
             }
+
             let key = &loaded.key;
             let partition = loaded.partition.log.partition();
             match self.step().await {
@@ -130,12 +132,14 @@ impl Task<'_> {
         let Some(stored) = self.stored else {
             return self.load().await;
         };
+
         if let Some(number) = loaded.pending_verification() {
             match self.is_current(stored).await? {
                 true => loaded.verified(number),
                 false => loaded.close(None),
             }
         }
+
         let changes = loaded.update(|locks, limits| {
             locks.follow_log_start(loaded.partition.log.earliest_offset());
             locks.expire(Instant::now(), limits);
@@ -147,6 +151,7 @@ impl Task<'_> {
             let _ = tokio::time::timeout_at(until.into(), loaded.has_work.notified()).await;
             return Ok(());
         };
+
         let state = ShareState {
             state_epoch: stored.state_epoch,
             leader_epoch: loaded.leader_epoch()?,
@@ -154,11 +159,13 @@ impl Task<'_> {
             complete_count: changes.complete_count,
             batches: changes.batches.clone(),
         };
+
         if let Err(error) = self.execute(Operation::Write(state)).await {
             self.shared.counters.failed_writes.fetch_add(1, Relaxed);
             loaded.update(|locks, _| locks.not_stored(changes));
             return Err(error);
         }
+
         self.stored = Some(Stored {
             start_offset: changes.start_offset,
             complete_count: changes.complete_count,
@@ -189,6 +196,7 @@ impl Task<'_> {
             };
             self.execute(Operation::Write(first)).await?;
         }
+
         let locks = SharePartition::new(
             state.start_offset,
             &state.batches,
@@ -221,6 +229,7 @@ impl Task<'_> {
             ShareOffsetReset::ByDuration(age) => age,
             ShareOffsetReset::Latest => return Ok(latest),
         };
+
         let since = node
             .now_ms()
             .saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
@@ -232,6 +241,7 @@ impl Task<'_> {
                 .await
                 .map(|older| older.or(local));
         }
+
         let found = found.map_err(|error| ShareError::new(storage_error_code(&error), error))?;
         Ok(found.map_or(latest, |found| found.offset.min(latest)))
     }

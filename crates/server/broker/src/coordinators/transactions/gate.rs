@@ -57,6 +57,7 @@ impl TransactionCoordinator {
         if id.0 < 0 {
             return vec![ErrorCode::INVALID_PRODUCER_ID_MAPPING; batches.len()];
         }
+
         let mut codes = vec![None; batches.len()];
         for _ in 0..ATTEMPTS {
             let mut guards = Vec::new();
@@ -75,6 +76,7 @@ impl TransactionCoordinator {
                     Err(error) => *code = Some(storage_error_code(&error.into())),
                 }
             }
+
             if guards.is_empty() {
                 break;
             }
@@ -83,6 +85,7 @@ impl TransactionCoordinator {
                 .map(|(batch, ..)| (&batch.topic, batch.partition.index))
                 .collect();
             let results = self.ask_coordinator(entrant, partitions).await;
+
             for (
                 GatedPartition {
                     topic, partition, ..
@@ -103,6 +106,7 @@ impl TransactionCoordinator {
                 };
             }
         }
+
         codes
             .into_iter()
             .map(|code| code.unwrap_or(ErrorCode::CONCURRENT_TRANSACTIONS))
@@ -118,6 +122,7 @@ impl TransactionCoordinator {
         if *version == Version::V1 && !self.verifies.load(Relaxed) {
             return codes_of(&partitions, &Ok(Reply::Done));
         }
+
         let coordinator = || {
             coordinator_of(
                 &self.node,
@@ -126,6 +131,7 @@ impl TransactionCoordinator {
                 transactional_id,
             )
         };
+
         match coordinator() {
             None => PartitionCodes::new(),
             Some(broker) if broker != self.node.node_id => {
@@ -161,6 +167,7 @@ impl TransactionCoordinator {
             verify_only: entrant.version == Version::V1,
             topics: topics.collect(),
         };
+
         let give_up = Instant::now() + self.config.max_wait;
         loop {
             let results = tokio::time::timeout(

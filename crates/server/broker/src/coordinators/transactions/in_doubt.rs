@@ -56,6 +56,7 @@ impl TransactionCoordinator {
                     .keys()
                     .filter_map(|index| image.unclean_elections(topic.id, *index).last())
             });
+
         let state_lost_ms = shards
             .map(|election| election.timestamp_ms)
             .max()
@@ -65,6 +66,7 @@ impl TransactionCoordinator {
             return led
                 .for_each(|partition| self.review_partition(image, partition, state_lost_ms));
         }
+
         let elected = changes
             .partitions
             .iter()
@@ -90,6 +92,7 @@ impl TransactionCoordinator {
         if elections.is_empty() && state_lost_ms == i64::MIN && unconfirmed_end.is_none() {
             return;
         }
+
         for producer in partition.log.active_producers() {
             let Some(start) = producer.current_transaction_start else {
                 continue;
@@ -127,6 +130,7 @@ impl TransactionCoordinator {
         {
             return false;
         }
+
         let is_earlier =
             |open: &ActiveProducer| open.producer_id == next.id && open.producer_epoch < next.epoch;
         if let Some(producer) = partition
@@ -206,6 +210,7 @@ impl Doubt {
             timestamp_ms: self.producer.last_timestamp,
             may_lack_marker: self.loss != MarkerLoss::Unlikely,
         };
+
         let end = match coordinator.inquire(&inquiry).await {
             Ok(Resolution::Pending) => {
                 if inquiry.may_lack_marker {
@@ -221,11 +226,13 @@ impl Doubt {
             }
             Ok(Resolution::Unknown) | Err(Error::Unsupported) => EndOfTransaction::Abort,
         };
+
         // Its own marker may have been on the way when the doubt began.
         let is_open = log.ongoing_transaction(producer_id) == current_transaction_start;
         let Some(first_offset) = current_transaction_start.filter(|_| is_open) else {
             return true;
         };
+
         let coordinator_epoch = LeaderEpoch(self.producer.coordinator_epoch.max(0));
         let marker = Marker {
             producer: inquiry.producer,
@@ -233,6 +240,7 @@ impl Doubt {
             coordinator_epoch,
             version: Version::V1,
         };
+
         if coordinator
             .markers
             .append_to(&self.partition, &marker)
@@ -240,6 +248,7 @@ impl Doubt {
         {
             return false;
         }
+
         coordinator.lost_markers.fetch_add(1, Relaxed);
         let outcome = match end {
             EndOfTransaction::Commit => "it is committed again",

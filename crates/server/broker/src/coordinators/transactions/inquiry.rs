@@ -47,6 +47,7 @@ impl TransactionCoordinator {
                 inquiry,
             ));
         }
+
         let mut failure = None;
         for (broker, keys) in by_broker {
             let values = self.send_inquiries(broker, keys).await;
@@ -76,6 +77,7 @@ impl TransactionCoordinator {
             }
             return Ok(values);
         }
+
         let resource = DescribeConfigsResource {
             resource_type: ConfigResourceType::Broker.to_wire(),
             resource_name: Text::from(broker.to_string()),

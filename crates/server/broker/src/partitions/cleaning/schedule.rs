@@ -139,6 +139,7 @@ impl Schedule {
             Outcome::Hindered => (None, MAX_BACKOFF),
             Outcome::Failed(reason) => (Some(reason), MAX_BACKOFF_AFTER_FAILURE),
         };
+
         let failures = self
             .setbacks
             .get(partition)
@@ -147,6 +148,7 @@ impl Schedule {
         let pause = shortest
             .saturating_mul(1 << failures.min(20))
             .min(longest.max(shortest));
+
         // A time that no clock reaches is never.
         let next_try = now
             .checked_add(pause)
@@ -318,6 +320,7 @@ mod tests {
             schedule.problems(now),
             [(name("a"), Problem::Failed("it is broken".to_owned()))]
         );
+
         // The topic is deleted, or not compacted any more.
         schedule.observe(Vec::new(), now);
         assert_eq!(schedule.uncleanable_in(DIRECTORY), (0, 0));
@@ -336,10 +339,12 @@ mod tests {
                 dirty("c", 0.4, false),
             ]
         };
+
         for minute in [0, 30, 59] {
             schedule.observe(due(), start + minutes(minute));
             assert!(schedule.problems(start + minutes(minute)).is_empty());
         }
+
         // One that is hindered waits as well.
         schedule.end(&name("a"), Outcome::Hindered, BACKOFF, start + minutes(59));
         schedule.end(&name("b"), Outcome::Cleaned, BACKOFF, start + minutes(59));

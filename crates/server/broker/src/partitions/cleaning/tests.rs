@@ -74,6 +74,7 @@ async fn the_state_of_share_groups_is_left_alone() {
         }
         partition
     });
+
     let size = kept.log.size_in_bytes();
     eventually("the other topic is compacted", || {
         (cleaned.log.size_in_bytes() < size / 3).then_some(())
@@ -102,6 +103,7 @@ async fn problems_are_told_to_whoever_asks() {
             .find(|entry| entry.name.as_str() == "mainstem.cleaner.problems")
             .map(|entry| entry.value)
     };
+
     let by_name = || Some(vec![Text::from_static("mainstem.cleaner.problems")]);
     assert_eq!(ask(by_name()), Some(Some(Text::default())));
     let failed = Outcome::Failed("no\nluck".to_owned());

@@ -54,6 +54,7 @@ impl LeaderTasks {
                     unanswered.add(&changes, Instant::now());
                 }
             }
+
             let image = self.node.image();
             let epoch_of = |id| image.broker(id).map(|broker| broker.epoch);
             let longest = self.node.config.replication.replica_lag_time_max_ms;
@@ -95,6 +96,7 @@ impl LeaderTasks {
                     }
                 }
             }
+
             failures = if is_settled { 0 } else { failures + 1 };
             if !is_settled {
                 tokio::time::sleep(RETRY.wait(failures, rand::random())).await;
@@ -165,6 +167,7 @@ impl LeaderTasks {
                 partition_epoch: change.partition_epoch.0,
                 ..Default::default()
             };
+
             match topics
                 .last_mut()
                 .filter(|topic| topic.topic_id == topic_id.0)
@@ -176,6 +179,7 @@ impl LeaderTasks {
                 }),
             }
         }
+
         AlterPartitionRequest {
             broker_id: self.node.node_id.0,
             broker_epoch: self.node.broker_epoch().0,
@@ -242,6 +246,7 @@ mod tests {
                 epoch: BrokerEpoch(5),
             }],
         };
+
         let now = Instant::now();
         let mut unanswered = InFlightChanges::default();
         let may_be_accepted = |unanswered: &InFlightChanges, partition_epoch, epoch, later| {

@@ -126,6 +126,7 @@ impl Fetchers {
             threads: host.threads.clone(),
             running: Mutex::default(),
         };
+
         let fetchers = Self {
             common: Arc::new(common),
             count: AtomicU32::new(1),
@@ -150,6 +151,7 @@ impl Fetchers {
             .broker(self.common.node_id)
             .map_or(BrokerEpoch::NONE, |broker| broker.epoch);
         self.common.broker_epoch.store(own.0, Relaxed);
+
         let address = |broker: &Arc<::metadata::BrokerRegistration>| {
             let endpoint = broker.endpoint(listener)?;
             Some((
@@ -278,6 +280,7 @@ impl Running {
                 partitions,
                 notify,
             });
+
             let thread = self
                 .threads
                 .entry((number, lane == Lane::InSync))
@@ -296,6 +299,7 @@ impl Running {
             thread.spawn(FetchLoop::new(fetcher.clone()).run());
             fetcher
         });
+
         let mut partitions = fetcher.partitions.lock();
         partitions.has_new = true;
         for followed in followed {

@@ -18,6 +18,7 @@ impl LeaderTasks {
         let config = &self.node.config;
         let lag_time_max = config.replication.replica_lag_time_max_ms;
         let lag_interval = (lag_time_max / 2).max(Duration::from_millis(1));
+
         // A healthy follower is silent for as long as its fetch waits here.
         let pause = config
             .replication
@@ -30,6 +31,7 @@ impl LeaderTasks {
         let mut checked = Instant::now();
         let mut lag_checked = Instant::now();
         let mut controller_epoch = self.node.image().epoch();
+
         loop {
             let next = (checked + isolation.check_interval()).min(lag_checked + lag_interval);
             tokio::time::sleep_until(next.into()).await;
@@ -44,6 +46,7 @@ impl LeaderTasks {
                 heard: self.replication.take_followers(),
                 has_steady_controller: has_same_controller && self.lease.has_session(now),
             });
+
             if now >= lag_checked + lag_interval {
                 lag_checked = now;
                 let reachable = led(&topics)
@@ -51,6 +54,7 @@ impl LeaderTasks {
                 reachable.for_each(|(_, partition)| partition.check_followers(now));
                 self.fetchers.repair();
             }
+
             if !isolation.is_quiet() {
                 let cut_off =
                     led(&topics).filter(|(_, led)| judge(&isolation, led) == Reachability::CutOff);
@@ -70,6 +74,7 @@ impl LeaderTasks {
             listener = %self.node.config.inter_broker_listener,
             "the followers are alive and do not fetch, so one of them is to lead; check that other brokers can connect to this one"
         );
+
         for partitions in partitions.chunks(hand_over::MAX_REPLICAS) {
             self.assign_directories(
                 partitions

@@ -98,6 +98,7 @@ impl LeaderTasks {
                 }
             }
         }
+
         if suspects.is_empty() {
             return Vec::new();
         }
@@ -105,6 +106,7 @@ impl LeaderTasks {
             suspects.retain(|(_, _, log)| lacks_records(log));
             suspects
         };
+
         // Without an answer, the broker is being stopped.
         let damaged = tasks::blocking(&self.node.host.threads, look)
             .await

@@ -66,6 +66,7 @@ impl Session {
                 }
             }
         }
+
         SessionFields {
             session_id: self.id,
             session_epoch: self.epoch,
@@ -126,6 +127,7 @@ mod tests {
         for &(index, offset) in moves {
             session.set(key(index), offset.map(position));
         }
+
         let asked = session.ask();
         assert_eq!(asked.session_epoch, epoch);
         let named: Vec<_> = named

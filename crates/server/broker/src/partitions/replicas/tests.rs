@@ -38,6 +38,7 @@ impl Nodes {
             ];
             servers.push(TestServer::start_as(&id, &[&own, settings].concat()).await);
         }
+
         let nodes = Self { servers };
         for (place, server) in nodes.servers.iter().enumerate() {
             let id = place as i32 + 1;
@@ -47,6 +48,7 @@ impl Nodes {
             let others: Vec<_> = (1..=count as i32).filter(|other| *other != id).collect();
             nodes.tell(&others, registration).await;
         }
+
         let topic = TopicRecord {
             name: Text::from("t"),
             topic_id: TOPIC,
@@ -212,6 +214,7 @@ async fn what_is_acknowledged_is_on_all_in_sync_replicas() {
             assert!(nodes.log(id).log_end_offset() > Offset(offset), "node {id}");
         }
     }
+
     nodes.wait_until_equal(&[1, 2, 3]);
     eventually("the followers know the high watermark", || {
         nodes
@@ -307,6 +310,7 @@ async fn a_damaged_follower_is_repaired_from_its_leader() {
     for value in ["a", "b", "c", "d", "e"] {
         wire.append("t", 0, &[value]);
     }
+
     let was_in_sync = nodes
         .node(1)
         .services()
@@ -315,6 +319,7 @@ async fn a_damaged_follower_is_repaired_from_its_leader() {
         .partition(TopicId(TOPIC), 0)
         .unwrap()
         .partition_epoch;
+
     let log = nodes.log(2);
     let whole = nodes.damage(2);
     eventually("the damage is gone", || (!log.has_gap()).then_some(()));
@@ -337,6 +342,7 @@ async fn a_changed_epoch_keeps_no_follower_away() {
     for value in ["a", "b", "c", "d", "e"] {
         wire.append("t", 0, &[value]);
     }
+
     let whole = nodes.batches(1);
     let path = nodes.node(1).services().storage.describe()[0]
         .path
@@ -360,8 +366,10 @@ async fn a_damaged_leader_hands_over() {
     for value in ["a", "b", "c", "d", "e"] {
         wire.append("t", 0, &[value]);
     }
+
     let log = nodes.log(1);
     let whole = nodes.damage(1);
+
     // The other node has the record, so nobody needs to hear of the damage.
     let answer = wire
         .ask(12, &fetch_request(&[("t", 0, 2)]))
@@ -374,6 +382,7 @@ async fn a_damaged_leader_hands_over() {
         let image = nodes.node(1).services().node.image();
         (image.partition(TopicId(TOPIC), 0).unwrap().leader == Some(NodeId(2))).then_some(())
     });
+
     // That was the decision of node 1's controller. The other's must hear of it.
     nodes.elect(2, &[2], &nodes.all()).await;
     eventually("the damage is gone", || (!log.has_gap()).then_some(()));
@@ -395,6 +404,7 @@ async fn consumers_wait_for_the_replica_that_has_a_lost_segment() {
     )
     .await;
     nodes.elect(1, &[1, 2], &nodes.all()).await;
+
     let mut wire = nodes.connect(1);
     let log = nodes.log(1);
     let storage = &nodes.node(1).services().storage;
@@ -402,8 +412,10 @@ async fn consumers_wait_for_the_replica_that_has_a_lost_segment() {
         wire.append("t", 0, &[value]);
         log.roll(0).unwrap();
     }
+
     log.flush().unwrap();
     let first = in_file(&log).unwrap();
+
     // As after a restart of all brokers, of which this one is first.
     nodes.elect(1, &[1], &[1]).await;
     std::fs::remove_file(
@@ -412,12 +424,14 @@ async fn consumers_wait_for_the_replica_that_has_a_lost_segment() {
             .join("t-0/00000000000000000000.log"),
     )
     .unwrap();
+
     while storage
         .scrub(1 << 20, std::time::Duration::ZERO, 0)
         .unwrap()
         .passes
         == 0
     {}
+
     assert_eq!(
         wire.fetch("t", 0, 0).error_code,
         ErrorCode::NOT_LEADER_OR_FOLLOWER.0
@@ -436,11 +450,13 @@ async fn the_last_leader_gives_what_is_left_of_a_damaged_log() {
     for value in ["a", "b", "c", "d", "e"] {
         wire.append("t", 0, &[value]);
     }
+
     nodes.damage(1);
     nodes.tell(&[2], vec![elected.into()]).await;
     eventually("the follower is in sync", || {
         (nodes.isr(1) == [1, 2]).then_some(())
     });
+
     let log = nodes.log(2);
     let read = |from| {
         let read = Read {
@@ -507,6 +523,7 @@ async fn a_follower_begins_where_the_leaders_log_begins() {
     for value in ["a", "b", "c", "d"] {
         wire.append("t", 0, &[value]);
     }
+
     nodes.log(1).increment_log_start_offset(Offset(3)).unwrap();
     nodes.tell(&[2], vec![elected.into()]).await;
     eventually("the follower is in sync", || {
@@ -525,12 +542,14 @@ async fn a_follower_begins_where_the_leaders_log_begins() {
 async fn a_follower_serves_consumers_up_to_its_high_watermark() {
     let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
     let nodes = Nodes::start(3, &[("replica.selector.class", selector)]).await;
+
     // Node 3 is behind.
     nodes.elect(1, &[1, 2], &[1, 2]).await;
     let mut wire = nodes.connect(1);
     for value in ["a", "b"] {
         wire.append("t", 0, &[value]);
     }
+
     let fetch = |wire: &mut Wire, version, rack: &str, offset| {
         let request = FetchRequest {
             rack_id: rack.into(),
@@ -542,6 +561,7 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
             .partitions
             .remove(0)
     };
+
     for (rack, nearest) in [
         ("rack-1", -1),
         ("rack-2", 2),
@@ -553,6 +573,7 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
         assert_eq!(answer.preferred_read_replica, nearest, "{rack}");
         assert_eq!(values_in(answer.records).is_empty(), nearest == 2, "{rack}");
     }
+
     let mut near = nodes.connect(2);
     eventually("the follower has the high watermark", || {
         let answer = fetch(&mut near, 12, "rack-2", 0);
@@ -563,16 +584,19 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
         fetch(&mut near, 12, "rack-2", 3).error_code,
         ErrorCode::OFFSET_OUT_OF_RANGE.0
     );
+
     // A consumer without a rack was not sent here. It must not think that its offset is gone.
     assert_eq!(
         fetch(&mut near, 12, "", 3).error_code,
         ErrorCode::NOT_LEADER_OR_FOLLOWER.0
     );
+
     // Older consumers do not know that a follower can answer.
     assert_eq!(
         fetch(&mut near, 10, "", 0).error_code,
         ErrorCode::NOT_LEADER_OR_FOLLOWER.0
     );
+
     // One that waits gets the next record.
     let waits = FetchRequest {
         max_wait_ms: 30_000,
@@ -581,6 +605,7 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
     };
     near.send(12, &waits);
     wire.append("t", 0, &["c"]);
+
     let answer = near
         .receive::<FetchRequest>(12)
         .1
@@ -599,6 +624,7 @@ async fn deleted_records_are_gone_from_all_live_replicas() {
     for value in ["a", "b", "c"] {
         wire.append("t", 0, &[value]);
     }
+
     let delete = |timeout_ms, offset| {
         let partitions = vec![DeleteRecordsPartition {
             partition_index: 0,
@@ -612,6 +638,7 @@ async fn deleted_records_are_gone_from_all_live_replicas() {
             timeout_ms,
         }
     };
+
     // Node 2 has not fetched yet.
     let answer = wire
         .ask(2, &delete(50, 1))
@@ -623,6 +650,7 @@ async fn deleted_records_are_gone_from_all_live_replicas() {
     wire.send(2, &delete(60_000, 2));
     assert!(!wire.has_bytes_within(std::time::Duration::from_millis(20)));
     nodes.tell(&[2], vec![elected.into()]).await;
+
     let answer = wire
         .receive::<DeleteRecordsRequest>(2)
         .1
@@ -643,6 +671,7 @@ async fn a_new_leader_tells_no_latest_offset_until_it_is_sure() {
     eventually("node 2 has the record", || {
         (nodes.log(2).log_end_offset() == Offset(1)).then_some(())
     });
+
     let elected = nodes.elect(2, &[2, 3], &[2]).await;
     let mut wire = nodes.connect(2);
     assert_eq!(
@@ -650,6 +679,7 @@ async fn a_new_leader_tells_no_latest_offset_until_it_is_sure() {
         ErrorCode::OFFSET_NOT_AVAILABLE.0
     );
     nodes.tell(&[3], vec![elected.into()]).await;
+
     let latest = eventually("the record is committed", || {
         Some(wire.list_offset("t", 0, -1)).filter(|answer| answer.error_code == 0)
     });

@@ -33,12 +33,14 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
         if before.iter().any(|id| table.by_id(*id).is_none()) {
             due_ms = Some(0);
         }
+
         before = table
             .iter()
             .filter(|topic| topic.tier_is_needed() || before.contains(&topic.id))
             .map(|topic| topic.id)
             .collect_set();
         drop(table);
+
         if due_ms.is_some_and(|due_ms| due_ms <= unix_ms()) {
             match clean_up(&tiering, &topics).await {
                 Ok(has_more) => due_ms = has_more.then(|| unix_ms() + SETTLE_MS),
@@ -47,6 +49,7 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
                 }
             }
         }
+
         tiering.cache.drop_idle();
         tokio::time::sleep(tiering.interval().min(MAX_INTERVAL)).await;
     }

@@ -99,6 +99,7 @@ impl Cache {
             item.used = now;
             return Some((item.slot.clone(), is_retry));
         }
+
         let limit = match priority {
             Priority::ReadAhead => self.capacity / 2,
             Priority::Records => self.capacity,
@@ -110,6 +111,7 @@ impl Cache {
         if state.bytes >= limit {
             return None;
         }
+
         let slot = Arc::<Slot>::default();
         let bytes = MIN_BYTES.max(extent.length.into());
         state.bytes += bytes;
@@ -147,6 +149,7 @@ impl State {
             .map(|item| (item.used, item.bytes))
             .collect();
         free.cold_sort_by_key(|(used, _)| *used);
+
         let mut left = self.bytes;
         let last = free.iter().find(|(_, bytes)| {
             left -= bytes;
@@ -182,6 +185,7 @@ mod tests {
             );
             Some(slot)
         };
+
         let first = load("a", Priority::Records, 0).unwrap();
         assert!(load("b", Priority::ReadAhead, 0).is_none());
         assert!(load("b", Priority::Records, 0).is_some());

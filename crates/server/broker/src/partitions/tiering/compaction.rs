@@ -120,10 +120,12 @@ impl<'a> Scan<'a> {
                 self.object = Some((entry, index));
                 continue;
             };
+
             remote
                 .tiering
                 .keep_pace(&remote.tiering.fetch_pace, block.extent.length.into())
                 .await;
+
             let batches = archive
                 .block(entry, &block)
                 .await
@@ -134,6 +136,7 @@ impl<'a> Scan<'a> {
                 upper_bound: entry.end,
                 min_one_batch: true,
             });
+
             if let Some(batches) = found.chunks.pop() {
                 return Ok(Some((
                     batches,

@@ -44,6 +44,7 @@ impl Tiering {
                 return Ok(true);
             }
         };
+
         let tiering = self.clone();
         let result = Arc::new(OnceLock::new());
         lookups.insert(

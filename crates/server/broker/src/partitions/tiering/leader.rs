@@ -74,6 +74,7 @@ impl Round<'_> {
         let remote = self.remote;
         let partition = self.partition;
         self.writer.is_cleared = false;
+
         // Under load, each round would otherwise close another tiny segment.
         if self
             .writer
@@ -83,6 +84,7 @@ impl Round<'_> {
             self.writer.last_roll = Some(Instant::now());
             remote.roll_if_expired().await?;
         }
+
         let segments = remote.on_log(Log::segment_facts).await?;
         let waiting = policy::not_uploaded(
             &segments,
@@ -94,6 +96,7 @@ impl Round<'_> {
             waiting.len() as u64,
             waiting.iter().map(|segment| segment.size).sum(),
         );
+
         let base = match self
             .writer
             .base
@@ -103,10 +106,12 @@ impl Round<'_> {
             Some(base) => base,
             None => self.attach().await?,
         };
+
         let base = self.expire(base, &segments).await?;
         if remote.tiering.unprepared_broker().is_some() {
             return Ok(false);
         }
+
         let trim = Trim {
             leader_epoch: base.leader_epoch,
             segments: &segments,
@@ -114,11 +119,13 @@ impl Round<'_> {
             clean_end: base.clean_end,
             own: Some(&base),
         };
+
         // Both go by `base`, which only the commit replaces.
         let (trimmed, next) = tokio::join!(
             remote.trim(trim),
             Box::pin(self.next_manifest(&base, &segments))
         );
+
         // Only a commit turns the objects of a failed attempt into garbage.
         let next = next.inspect_err(|_| self.writer.detach())?;
         let Some(next) = next else { return trimmed };
@@ -126,6 +133,7 @@ impl Round<'_> {
             self.writer.detach();
             return trimmed;
         }
+
         self.commit(next).await?;
         trimmed.map(|_| true)
     }
@@ -139,6 +147,7 @@ impl Round<'_> {
         let remote = self.remote;
         let partition = self.partition;
         let config = self.remote.config();
+
         // Another replica may have what this one lacks.
         let is_whole = !(remote.log.has_gap() && partition.expects_successor());
         let due = policy::uploads(
@@ -148,6 +157,7 @@ impl Round<'_> {
             remote.log.last_stable_offset(),
             unix_ms(),
         );
+
         // Under a steady load, uploads would never leave time for a compaction.
         let compacted = policy::compaction(&config, base, unix_ms()).filter(|_| {
             unix_ms() >= self.writer.compaction_due_ms
@@ -194,6 +204,7 @@ impl Round<'_> {
         if manifest.leader_epoch > leader_epoch {
             return Err(Error::Fenced(manifest.leader_epoch));
         }
+
         let delay_ms = if manifest.entries.iter().any(tier::Entry::is_page) {
             ORPHAN_DELAY_MS
         } else {
@@ -214,6 +225,7 @@ impl Round<'_> {
         let remote = self.remote;
         let log = &self.remote.log;
         let loaded = self.load().await?;
+
         // In this order, because DeleteRecords moves them in the other.
         let local_start = log.log_start_offset();
         let earliest = log.earliest_offset();
@@ -224,6 +236,7 @@ impl Round<'_> {
         };
         let mut manifest =
             loaded.unwrap_or_else(|| Manifest::new(self.partition.leader_epoch(), first));
+
         // This replica can upload again what another has left out, or the bucket has lost.
         let lost_from = remote.lost_from.lock().take();
         let holes = manifest
@@ -237,6 +250,7 @@ impl Round<'_> {
             Offset::min,
         );
         let is_cut = common_end < manifest.end && !manifest.entries.is_empty();
+
         if is_cut {
             let end = remote
                 .on_log(move |log| before_transactions(log, common_end))
@@ -244,6 +258,7 @@ impl Round<'_> {
             tracing::warn!(partition = %log.partition(), from = %end, to = %manifest.end, "the remote tier differs from this leader's log; those objects are set aside");
             remote.archive.cut(&mut manifest, end).await?;
         }
+
         remote
             .archive
             .expire(&mut manifest, earliest, Retention::default(), 0, 0)
@@ -257,6 +272,7 @@ impl Round<'_> {
                 ..Manifest::new(manifest.leader_epoch, start)
             };
         }
+
         let epochs = manifest.epochs.clone();
         remote
             .on_log(move |log| {
@@ -264,6 +280,7 @@ impl Round<'_> {
                 Ok(())
             })
             .await?;
+
         if manifest.end < local_start {
             tracing::error!(partition = %log.partition(), error = %Error::Missing(manifest.end..local_start), "records are in neither tier");
             remote.upload_producers(&mut manifest, local_start).await?;
@@ -299,6 +316,7 @@ impl Round<'_> {
                 .filter(|end| *end <= log.high_watermark())
                 .fold(start, Offset::max);
         }
+
         let mut manifest = Manifest::clone(&base);
         let local_bytes = policy::local_bytes(segments, log.log_start_offset(), base.end);
         self.remote
@@ -308,6 +326,7 @@ impl Round<'_> {
         if manifest == *base {
             return self.raise_log_start(base.start).await.map(|()| base);
         }
+
         self.writer.garbage = self.writer.garbage.max(Some(SweepScope::Expired));
         let manifest = self.commit(manifest).await?;
         let mut lag = self.remote.delete_lag.lock();
@@ -376,6 +395,7 @@ impl Round<'_> {
         let Some(manifest) = writer.base.clone().filter(|base| base.number > 0) else {
             return Ok(());
         };
+
         if writer
             .orphans_due_ms
             .take_if(|due_ms| *due_ms <= now_ms)
@@ -383,6 +403,7 @@ impl Round<'_> {
         {
             writer.garbage = Some(SweepScope::All);
         }
+
         let horizon_ms = remote.tiering.deletion_horizon_ms();
         if writer
             .oldest_postponed_ms
@@ -393,6 +414,7 @@ impl Round<'_> {
                 .sweep_postponed(&manifest, horizon_ms)
                 .await?;
         }
+
         let Some(scope) = writer.garbage else {
             return Ok(());
         };
@@ -409,6 +431,7 @@ impl Round<'_> {
         } else {
             return Ok(());
         }
+
         writer.garbage = None;
         *remote.delete_lag.lock() = (0, 0);
         Ok(())

@@ -38,11 +38,13 @@ impl RemoteLog {
                     self.counters.resume_errors.fetch_add(1, Relaxed);
                 });
         }
+
         *self.leader_start.lock() = None;
         self.roll_if_expired().await?;
         if self.tiering.unprepared_broker().is_some() {
             return Ok(false);
         }
+
         let segments = self.on_log(Log::segment_facts).await?;
         let closed_end = segments
             .iter()
@@ -61,6 +63,7 @@ impl RemoteLog {
             },
             own: None,
         };
+
         let has_more = self.trim(trim).await?;
         if may_be_clean && !has_more {
             state.polled_end = closed_end;
@@ -91,6 +94,7 @@ impl RemoteLog {
         let manifest = self.load_manifest().await?.filter(|manifest| {
             manifest.leader_epoch == followed.leader_epoch() && manifest.end >= leader_start
         });
+
         // Otherwise the leader has not taken it over yet.
         let manifest = manifest.ok_or(Error::Conflict)?;
         let takes_only_tail = self.log.size_in_bytes() == 0

@@ -35,6 +35,7 @@ impl RemoteLog {
         let error = error.filter(|error| !is_usual(error));
         let partition = self.log.partition();
         let before = std::mem::replace(&mut self.problems.lock().step, error.cloned());
+
         // Readers that wait for the manifest get the error.
         self.manifest.send_if_modified(|_| error.is_some());
         match (before, error) {
@@ -58,6 +59,7 @@ impl RemoteLog {
         problems
             .damaged
             .retain(|(other, _)| other.end > start && (error.is_some() || *other != offsets));
+
         let is_new = problems.damaged.len() < MAX_DAMAGED
             && problems.damaged.iter().all(|(other, _)| *other != offsets);
         match error {
@@ -99,6 +101,7 @@ pub(crate) fn lines(
             .manifest()
             .map(|manifest| manifest.holes.clone())
             .unwrap_or_default();
+
         for hole in holes.iter().filter(|hole| hole.end > start) {
             lines.push(format!(
                 "tier-missing {name} {} {}",
@@ -106,6 +109,7 @@ pub(crate) fn lines(
                 hole.end
             ));
         }
+
         let problems = remote.problems.lock();
         for (offsets, key) in problems
             .damaged
@@ -117,6 +121,7 @@ pub(crate) fn lines(
                 offsets.start, offsets.end, tiering.store
             ));
         }
+
         match (&problems.step, &problems.request) {
             (Some(Error::Fenced(epoch)), _) => lines.push(format!("tier-fenced {name} {epoch}")),
             (Some(Error::Damaged(key)), _) => {
@@ -132,6 +137,7 @@ pub(crate) fn lines(
             _ => {}
         }
     }
+
     let lookups = tiering.empty_leaders.lock();
     let unled = lookups
         .iter()
@@ -144,6 +150,7 @@ pub(crate) fn lines(
                 .map(|reason| format!("{kind} {} {}", reasons.len(), reason.replace('\n', " "))),
         );
     }
+
     lines.extend(
         tiering
             .unprepared_broker()

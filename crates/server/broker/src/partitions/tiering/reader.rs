@@ -51,6 +51,7 @@ impl RemoteLog {
                     end: self.log.log_end_offset(),
                 });
             }
+
             let found = reader
                 .read(read)
                 .await
@@ -166,6 +167,7 @@ impl Reader {
         if read.from < entry.start {
             return Err(Error::Missing(read.from..entry.start));
         }
+
         let read = Read {
             upper_bound: read.upper_bound.min(entry.end),
             ..read
@@ -184,6 +186,7 @@ impl Reader {
                     }),
                 );
             }
+
             let mut found = batches(&slot).await?.read(read);
             if found.size < MIN_SHARED_BYTES {
                 found
@@ -191,6 +194,7 @@ impl Reader {
                     .iter_mut()
                     .for_each(|chunk| *chunk = Bytes::copy_from_slice(chunk));
             }
+
             slot.is_spent.store(found.next_offset >= end, Relaxed);
             if found.size > 0 || found.first_batch_too_large || read.upper_bound < entry.end {
                 let aborted = index.aborted(read.from.max(found.base_offset)..found.next_offset);
@@ -215,6 +219,7 @@ impl Reader {
                 .max(0),
             epoch,
         );
+
         let chunks = vec![Bytes::copy_from_slice(&header.to_bytes())];
         FetchedRecords {
             chunks,
@@ -230,6 +235,7 @@ impl Reader {
         let mut walk = Walk::new(&self.manifest.entries, from);
         let mut entries = Vec::new();
         let mut bytes = 0;
+
         // All indexes at once, and further than the blocks, so that their latency is hidden too.
         while bytes < 2 * window
             && entries.len() < MAX_READ_AHEAD_OBJECTS
@@ -240,6 +246,7 @@ impl Reader {
             bytes += if entry.start < from { 0 } else { entry.size };
             entries.push(entry);
         }
+
         // Read-ahead begins with one block, and grows with each block that a reader uses.
         let next_window = self
             .remote
@@ -248,6 +255,7 @@ impl Reader {
             .lock()
             .bytes()
             .min(4 * window);
+
         let mut left = window;
         for entry in &entries {
             for block in self.index(entry).await.ok()?.blocks_from(from) {
@@ -278,6 +286,7 @@ impl Reader {
                     .tiering
                     .blocking(move || batches.find_time(timestamp, offsets))
                     .await;
+
                 // The first record of that time may be a lost one.
                 let is_next = |hole: &&Range<Offset>| {
                     hole.end > start && found.is_some_and(|found| found.offset == hole.end)
@@ -305,6 +314,7 @@ impl Reader {
             .map(|entry| entry.max_timestamp)
             .fold(minimum, i64::max);
         let mut walk = Walk::new(&self.manifest.entries, start);
+
         while greatest < i64::MAX
             && let Some(entry) = self.next(&mut walk, greatest + 1).await?
         {
@@ -401,6 +411,7 @@ impl Reader {
         tiering
             .keep_pace(&tiering.fetch_pace, extent.length.into())
             .await;
+
         let _permit = tiering.reads.acquire().await;
         let request = async {
             let piece = match &block {
@@ -417,6 +428,7 @@ impl Reader {
                     .await
                     .map(|index| Piece::Index(index.into())),
             };
+
             // A later manifest may have dropped the object, which is no damage.
             if matches!(piece, Err(Error::Damaged(_))) {
                 let latest = tiering
@@ -432,6 +444,7 @@ impl Reader {
             }
             piece
         };
+
         let begun = Instant::now();
         let piece = remote.watched(Box::pin(request)).await;
         if matches!(piece, Ok(Piece::Index(_))) {
@@ -440,6 +453,7 @@ impl Reader {
                 .lock()
                 .note_index_read(begun, Instant::now());
         }
+
         remote.note_read(entry, block.as_ref(), piece.as_ref().err());
         piece
     }

@@ -72,6 +72,7 @@ impl RemoteLog {
             changed: Notify::new(),
             ended: Notify::new(),
         });
+
         let task = remote.clone();
         tiering.spawn(
             "tier-writer",
@@ -154,6 +155,7 @@ impl RemoteLog {
             if failures == 1 {
                 first_failure = Instant::now();
             }
+
             self.note_step(has_more.as_ref().err(), first_failure.elapsed());
             let tiering = &self.tiering;
             let pause = match has_more {
@@ -169,6 +171,7 @@ impl RemoteLog {
                     transport::Backoff { initial, max }.wait(failures, rand::random())
                 }
             };
+
             let _ = tokio::time::timeout(pause, self.changed.notified()).await;
             if self.is_stale.swap(false, Relaxed) {
                 writer.detach();

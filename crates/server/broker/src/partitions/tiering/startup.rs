@@ -29,6 +29,7 @@ impl Tiering {
         if !node.config.node.process_roles.broker {
             return Ok(None);
         }
+
         let Some(url) = tier::remote_url(settings) else {
             if settings.contains_key("mainstem.remote.url") {
                 tracing::warn!(
@@ -42,6 +43,7 @@ impl Tiering {
                 false => Ok(None),
             };
         };
+
         let store = tier::open_store(&url, settings, &node.host).map_err(refusal)?;
         let is_private = url.strip_prefix("file://").is_some_and(|path| {
             node.config
@@ -63,6 +65,7 @@ impl Tiering {
                 .brokers()
                 .filter_map(|broker| Some((broker, store_of(broker)?)))
         };
+
         // While no topic is tiered, a cluster that has stopped may change its store.
         let is_in_use = stores().next().is_some() && has_tiered_topic(&image);
         let required = stores()
@@ -76,6 +79,7 @@ impl Tiering {
                 false => Ok(()),
             };
         };
+
         let known = required
             .map(|(_, id)| id)
             .or_else(|| store_of(image.broker(node.node_id)?));
@@ -100,6 +104,7 @@ impl Tiering {
             Ok(Err(error)) => return Err(refusal(error.to_string())),
             Err(_) => format!("{} does not respond", tiering.store),
         };
+
         let id =
             known.ok_or_else(|| refusal(format!("{outage}; check the URL and the endpoint")))?;
         tracing::warn!(
@@ -125,11 +130,13 @@ impl Tiering {
                 }
             }
         };
+
         if let Some((broker, _)) = required.filter(|(_, id)| found.as_deref() != Some(*id)) {
             return Err(Error::WrongStore(format!(
                 "{store} is not the store with which broker {broker} has registered; give all brokers the same one, or copy all its objects here"
             )));
         }
+
         if !self.is_private {
             store.check_conditional_writes().await?;
         }
@@ -154,6 +161,7 @@ impl Tiering {
         if self.is_private {
             store.prepare().await?;
         }
+
         match catalog::store_id(store, cluster_id).await? {
             None if self.is_private => drop(catalog::claim(store, cluster_id).await?),
             id if self.is_private || id.as_ref() == self.node.store_id.get() => {}
@@ -163,6 +171,7 @@ impl Tiering {
                 )));
             }
         }
+
         self.is_verified.store(true, Relaxed);
         Ok(())
     }

@@ -71,9 +71,11 @@ impl RemoteLog {
                     .filter(|end| local.start < *end && *end <= covered)
                     .max()
             };
+
             if deletable(own).is_none() {
                 return Ok(false);
             }
+
             // The present leader may still cut the manifest of an earlier one.
             let stored = self
                 .load_manifest()
@@ -83,16 +85,19 @@ impl RemoteLog {
                 self.is_stale.store(true, Relaxed);
                 return Err(Error::Conflict);
             }
+
             let Some(stored) = stored else {
                 return Ok(false);
             };
             let Some(end) = deletable(Some(&stored)) else {
                 return Ok(false);
             };
+
             let lost = self
                 .archive
                 .first_lost(&stored, local.start..end, &|entry| self.read_back(entry))
                 .await?;
+
             // Meanwhile, a leader may have cut the tier, or deleted objects for retention or compaction.
             let latest = self
                 .load_manifest()
@@ -101,6 +106,7 @@ impl RemoteLog {
             let Some(latest) = latest.filter(|latest| deletable(Some(latest)) >= Some(end)) else {
                 return Ok(false);
             };
+
             match lost {
                 Some(offset) if offset < latest.start && latest.start != stored.start => Ok(false),
                 Some(_) if latest.clean_end != stored.clean_end => Ok(false),

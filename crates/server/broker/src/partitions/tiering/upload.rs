@@ -37,10 +37,12 @@ impl RemoteLog {
                         .await?;
                     manifest.push(self.put(base, object).await?);
                 }
+
                 if manifest.size() - base.size() >= COMMIT_BYTES {
                     break;
                 }
             }
+
             // The read may be what has found a loss.
             if self.log.has_gap() && !is_last_copy {
                 return Err(Error::Conflict);
@@ -111,6 +113,7 @@ fn read_object(
         }
         next = object.offsets.end;
     }
+
     object.aborted = log.aborted_transactions(from, object.offsets.end)?;
     if object.offsets.end == segment.end {
         object.producers = log.producer_snapshot_at(segment.end)?;

@@ -63,6 +63,7 @@ impl Authenticator for NodeUsers {
             let mechanisms: Vec<_> = listeners
                 .filter_map(|listener| listener.mechanisms())
                 .collect();
+
             for enabled in mechanisms.iter().flat_map(|mechanisms| &mechanisms.enabled) {
                 if let Some(Login { principal, .. }) = exchange(node, enabled, credentials).await {
                     return Ok(Arc::new(NodeAccount {
@@ -97,6 +98,7 @@ async fn exchange(
         }
         _ => return None,
     };
+
     let (mut message, mut client) = started.ok()?;
     let mut server = Exchange::new(enabled.clone());
     loop {
@@ -141,6 +143,7 @@ impl Account for NodeAccount {
                     .is_allowed()
             })
         };
+
         let known = [
             (acl::Operation::Describe, Operation::Describe),
             (acl::Operation::Alter, Operation::Alter),

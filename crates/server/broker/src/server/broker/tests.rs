@@ -59,6 +59,7 @@ async fn create(connection: &Connection, topic: &str, durability: &str, round: i
         configs: vec![durability],
         ..Default::default()
     };
+
     let request = CreateTopicsRequest {
         topics: vec![topic],
         timeout_ms: 10_000,
@@ -101,6 +102,7 @@ async fn delete(connection: &Connection, topic: &str, offset: i64) {
         })
         .await
         .unwrap();
+
     let answer = &response.topics[0].partitions[0];
     assert_eq!((answer.error_code, answer.low_watermark), (0, offset + 1));
 }

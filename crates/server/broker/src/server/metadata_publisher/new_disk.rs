@@ -29,6 +29,7 @@ impl MetadataPublisher {
                 Err(error) => self.note_failure(&update, &error),
             }
         }
+
         if let Some(first) = begun.first() {
             let partition = first.partition();
             let partitions = begun.len();

@@ -75,6 +75,7 @@ impl MetadataPublisher {
                 .is_some_and(|before| before.isr.contains(&here));
         let is_only_copy =
             partition.replicas.len() == 1 && log.is_tiered() && log.is_start_confirmed();
+
         if log.log_end_offset() > log.earliest_offset()
             || partition.leader_epoch == LeaderEpoch(0)
             || was_in_sync
@@ -82,6 +83,7 @@ impl MetadataPublisher {
         {
             return true;
         }
+
         let continued =
             tiering.continue_tier((topic.id, update.index), partition.leader_epoch, log);
         continued

@@ -91,6 +91,7 @@ pub(crate) async fn serve(
         authenticated_by: None,
         context,
     };
+
     let mut stream = Socket { stream, tls: None };
     let ended = {
         let running = pin!(connection.run(&mut stream));
@@ -101,11 +102,13 @@ pub(crate) async fn serve(
             () = needed_by_others => None,
         }
     };
+
     let ended = ended.unwrap_or_else(|| Err(CloseReason::ForMemory(connection.held.size())));
     if let Err(reason) = ended {
         tracing::debug!(peer = %connection.context.peer, %reason, "connection closed");
         connection.report_unfinished(&reason, &stream);
     }
+
     if stream.tls.is_some() {
         // Without its last record, a client takes the end for an attack. Nobody waits for a client that does not read.
         let _ = now_or_never(stream.shutdown()).await;
@@ -151,6 +154,7 @@ impl Connection<'_> {
         let idle = self.idle;
         let deadline = tokio::time::sleep(idle.unwrap_or(Duration::MAX / 4));
         tokio::pin!(deadline);
+
         loop {
             let has_more = self.handle_frames(stream).await?;
             self.take_ready().await?;
@@ -159,6 +163,7 @@ impl Connection<'_> {
                 // What lies in the buffer makes the socket say nothing.
                 continue;
             }
+
             self.incoming.release_unused();
             let muted_until = self.muted_until.take();
             let wanted = self.wanted_memory()?.filter(|_| muted_until.is_none());
@@ -167,12 +172,14 @@ impl Connection<'_> {
             let reads_on = has_place && !must_wait && wanted.is_none();
             let whole_at = self.incoming.must_be_whole_at(self.now, reads_on)?;
             let whole_at = self.authenticated_by.or(whole_at);
+
             // A client that is throttled must not keep memory from others.
             if (reads_on || muted_until.is_some()) && self.due.is_empty() {
                 self.held.waits_for_client(self.now);
             } else {
                 self.held.waits_for_broker();
             }
+
             tokio::select! {
                 biased;
                 (answered, response) = self.due.next(), if !self.due.is_empty() => {
@@ -239,6 +246,7 @@ impl Connection<'_> {
                 has_more = false;
                 break;
             };
+
             if self
                 .sasl
                 .as_mut()
@@ -248,6 +256,7 @@ impl Connection<'_> {
                 Box::pin(self.authenticate(stream, frame)).await?;
                 continue;
             }
+
             let bytes = frame.len();
             let received = self.received;
             let begun = self.now;
@@ -255,6 +264,7 @@ impl Connection<'_> {
             if !matches!(started, Ok((_, Invocation::Produce(..)))) {
                 self.produce(stream, std::mem::take(&mut gathered)).await?;
             }
+
             let (key, started) = started?;
             let mut request_info = RequestInfo {
                 key,
@@ -275,14 +285,17 @@ impl Connection<'_> {
                 }
                 Invocation::Alone(handling) => handling,
             };
+
             // Everything before it is answered first; what has been answered need not wait for this one.
             self.answer_all_due().await?;
             request_info.begun = self.now;
             self.handle_alone(stream, request_info, handling).await?;
+
             let is_short = || self.context.services.client_memory.is_short();
             if self.outbox.size() >= OUTBOX_FULL || self.outbox.has_files() || is_short() {
                 self.write(stream).await?;
             }
+
             if self.now.saturating_duration_since(turn) >= TURN_TIME {
                 self.held.set(self.memory());
                 self.held.waits_for_broker();
@@ -292,6 +305,7 @@ impl Connection<'_> {
                 turn = self.now;
             }
         }
+
         self.produce(stream, gathered).await?;
         Ok(has_more)
     }
@@ -308,11 +322,13 @@ impl Connection<'_> {
         if requests.is_empty() {
             return Ok(());
         }
+
         let bytes = request_info
             .iter()
             .map(|(request_info, _)| request_info.bytes)
             .sum();
         self.held.set(self.memory() + bytes);
+
         let mut appending = pin!(dispatch::produce(
             requests,
             self.incoming.read_buffer(bytes)
@@ -350,6 +366,7 @@ impl Connection<'_> {
                 }
             }
         };
+
         // What a client has sent before it closed the connection is stored.
         appending.await;
         Err(reason)
@@ -426,6 +443,7 @@ impl Connection<'_> {
             Response::Close => return Err(CloseReason::ByHandler),
             Response::Nothing => {}
         }
+
         // There is nothing to send, so it is done.
         self.context.counters.api(answered.request_info.key).done(
             &answered,
@@ -444,6 +462,7 @@ impl Connection<'_> {
             // It may take long.
             self.incoming.release_unused();
         }
+
         let mut turn = 0;
         while !self.outbox.is_empty() {
             self.held.set(self.memory() + stream.unsent());
@@ -459,10 +478,12 @@ impl Connection<'_> {
                 tokio::task::yield_now().await;
             }
         }
+
         if stream.unsent() > 0 {
             self.held.set(self.memory() + stream.unsent());
             within(self.idle, stream.flush()).await??;
         }
+
         self.held.goes_on();
         self.now = Instant::now();
         for answered in self.unsent.drain(..) {
@@ -471,6 +492,7 @@ impl Connection<'_> {
                 .api(answered.request_info.key)
                 .done(&answered, writing, self.now);
         }
+
         self.unsent.shrink_to(MAX_WAITING);
         self.outbox.shrink();
         Ok(())

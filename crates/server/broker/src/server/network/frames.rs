@@ -276,6 +276,7 @@ mod tests {
         frames.next_frame().unwrap();
         frames.release_unused();
         assert_eq!(frames.size(), 0);
+
         let whole = frame(&[7; 900]);
         frames.room().unwrap().extend_from_slice(&whole[..500]);
         frames.release_unused();
@@ -325,6 +326,7 @@ mod tests {
             .unwrap()
             .extend_from_slice(&[0; READ_SIZE - 4]);
         assert_eq!(frames.growth(), Ok(MAX_PREALLOCATED_FRAME));
+
         let mut short = Frames::new(100 << 20);
         short
             .room()

@@ -94,11 +94,13 @@ impl Incoming {
             memory.wait_for_memory().await;
             return Ok(0);
         }
+
         loop {
             stream.readable(self.frames.expected()?).await?;
             // A buffer is taken only once there is something to put into it.
             let buffer = self.frames.room()?;
             let room = buffer.capacity() - buffer.len();
+
             // If this does not fill the buffer, the runtime knows that nothing is left, and saves the next read.
             match now_or_never(stream.read_buf(buffer)).await.transpose()? {
                 Some(0) => return Err(CloseReason::ByPeer),

@@ -107,6 +107,7 @@ impl BoundSocket {
                 options,
             });
         }
+
         let host = if host.is_empty() { "0.0.0.0" } else { host };
         let mut last = io::Error::new(
             io::ErrorKind::AddrNotAvailable,
@@ -150,12 +151,15 @@ impl BoundSocket {
             Type::STREAM,
             Some(Protocol::TCP),
         )?;
+
         // A restart must not wait for the last run's connections to leave TIME_WAIT.
         host::network::allow_rebinding(&socket)?;
+
         // Connections inherit it, and only from before they are made can it widen their window.
         if let Some(bytes) = options.receive_buffer {
             socket.set_recv_buffer_size(bytes)?;
         }
+
         socket.bind(&address.into())?;
         socket.set_nonblocking(true)?;
         Ok(Self {
@@ -185,6 +189,7 @@ impl ListeningSocket {
             dispatch::specs()
         };
         let mut failing_since = None;
+
         loop {
             let (stream, peer) = match self.listener.accept().await {
                 Ok(accepted) => accepted,
@@ -200,18 +205,22 @@ impl ListeningSocket {
                     continue;
                 }
             };
+
             if let Some(since) = failing_since.take() {
                 let after_ms = since.elapsed().as_millis();
                 tracing::info!(after_ms, "connections are accepted again");
             }
+
             let pause = limits.arrived(index);
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
+
             let Some(permit) = limits.wait_for_permit(index, peer.ip()).await else {
                 tracing::info!(%peer, "connection refused: the limit of max.connections.per.ip");
                 continue;
             };
+
             if !is_for_controllers
                 && let Err(delay) = services.node.quotas.admit_connection(peer.ip())
             {
@@ -223,10 +232,12 @@ impl ListeningSocket {
                 });
                 continue;
             }
+
             // Moved to the shard's own reactor. Either call fails only on a socket that is already dead.
             let Ok(stream) = self.options.prepare(&stream).and_then(|()| stream.detach()) else {
                 continue;
             };
+
             let services = services.clone();
             let request_memory = request_memory.clone();
             shards.lock().spawn(move |counters| async move {
@@ -315,6 +326,7 @@ mod tests {
             SocketOptions::of(&ServerConfig::default()).backlog,
             i32::MAX
         );
+
         // The kernel takes one more than it is told; nobody accepts.
         for (length, fit) in [("1", 2), ("3", 4)] {
             let bound = bind(&[("socket.listen.backlog.size", length)]);

@@ -144,6 +144,7 @@ impl Outbox {
         else {
             return Ok(None);
         };
+
         let sent = socket
             .async_io(Interest::WRITABLE, || {
                 records.send(host::network::borrow_socket(socket))
@@ -163,6 +164,7 @@ impl Outbox {
             let Some(Part::File(mut records)) = self.parts.pop_front() else {
                 return Ok(0);
             };
+
             let wanted = records.len().min(self.piece);
             let mut buffer = take_buffer();
             let read = match cached_only(|| records.read(&mut buffer[PIECE_AT..][..wanted])) {
@@ -178,6 +180,7 @@ impl Outbox {
                     read
                 }
             };
+
             let count = read.map_err(io::Error::other)?;
             let written = now_or_never(stream.write(&buffer[PIECE_AT..][..count]))
                 .await
@@ -189,6 +192,7 @@ impl Outbox {
             } else {
                 self.parts.push_front(Part::File(records));
             }
+
             if let Some(written) = written {
                 let likely = if written == count {
                     self.piece * 2
@@ -198,6 +202,7 @@ impl Outbox {
                 self.piece = likely.clamp(MIN_READ_BYTES, MAX_READ_BYTES);
                 return Ok(written);
             }
+
             // The runtime may want others to have their turn, and then the socket says that it is ready.
             tokio::task::yield_now().await;
         }

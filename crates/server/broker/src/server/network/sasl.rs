@@ -153,6 +153,7 @@ impl SaslSession {
                 else {
                     return refuse("the client sent another request than SaslAuthenticate");
                 };
+
                 let mut response = SaslAuthenticateResponse {
                     error_message: None,
                     ..Default::default()
@@ -184,6 +185,7 @@ impl SaslSession {
             // There, only a trusted proxy has a session.
             false => Arc::new(SaslMechanisms::for_proxy()),
         };
+
         let names = mechanisms
             .enabled
             .iter()
@@ -241,6 +243,7 @@ impl SaslSession {
                 return Ok((message, None, Progress::Continues));
             }
         };
+
         let progress = match &self.principal {
             None => Progress::Authenticated(self.principal.insert(principal).clone()),
             Some(first)
@@ -256,6 +259,7 @@ impl SaslSession {
                 });
             }
         };
+
         // A lifetime of zero would mean none.
         let of_token =
             expires_ms.map(|end_ms| end_ms.saturating_sub(node.now_ms()).max(1).unsigned_abs());

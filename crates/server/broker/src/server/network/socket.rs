@@ -34,6 +34,7 @@ impl Socket {
         if tls.is_readable() {
             return Ok(());
         }
+
         // Clients write each TLS record by itself, and those of librdkafka can have a few bytes. Waking for each would cost more than all else.
         let expected = expected.saturating_sub(tls.undecrypted());
         if expected >= MIN_AWAITED

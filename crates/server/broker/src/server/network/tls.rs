@@ -134,6 +134,7 @@ impl TlsSession {
                     .read_tls(&mut &rest[..self.incoming.next_piece(rest)])?;
                 self.incoming.advance(&rest[..count]);
                 rest = &rest[count..];
+
                 let state = self.connection.process_new_packets();
                 self.is_at_end = state.map_err(io::Error::other)?.peer_has_closed();
                 let mut reader = self.connection.reader();
@@ -275,6 +276,7 @@ mod tests {
             ]
             .concat()
         };
+
         let stream = [300, 0, 1, 27, 16_401, 0].map(record).concat();
         for step in [1, 2, 5, 7, 4096, stream.len()] {
             let mut incoming = IncomingRecord::default();

@@ -14,6 +14,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         help,
         percent(gauges.max_dirty_ratio),
     );
+
     let help = "Time since the cleaner last looked for logs to compact.";
     let since_last_look_ms = gauges
         .since_last_look
@@ -23,30 +24,35 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         help,
         since_last_look_ms,
     );
+
     let help = "How much the last compactions left of the logs that they read.";
     gauge(
         "logcleaner_cleaner_recopy_percent",
         help,
         percent(gauges.kept_ratio),
     );
+
     let help = "Duration of the last compaction.";
     gauge(
         "logcleaner_max_clean_time_secs",
         help,
         gauges.max_clean_time.as_secs(),
     );
+
     let help = "How much of the memory for keys the last compaction used.";
     gauge(
         "logcleaner_max_buffer_utilization_percent",
         help,
         percent(gauges.max_key_map_utilization),
     );
+
     let help = "Longest time that a record has waited beyond max.compaction.lag.ms.";
     gauge(
         "logcleaner_max_compaction_delay_secs",
         help,
         gauges.max_overdue.as_secs(),
     );
+
     let help = "Threads that compact nothing any more, because of an error.";
     gauge(
         "logcleaner_deadthreadcount",
@@ -71,6 +77,7 @@ fn uncleanable(services: &Services, encoder: &mut Encoder) {
             services.cleaning.uncleanable_in(directory.directory_id),
         ));
     }
+
     let manager = "kafka_log_logcleanermanager";
     let help = "Partitions that cannot be compacted.";
     let mut family = encoder.family(
@@ -81,6 +88,7 @@ fn uncleanable(services: &Services, encoder: &mut Encoder) {
     for (path, (count, _)) in &counted {
         family.sample(&[("logDirectory", path)], *count);
     }
+
     let help = "Size of what is not compacted of partitions that cannot be.";
     let mut family = encoder.family(&format!("{manager}_uncleanable_bytes"), Kind::Gauge, help);
     for (path, (_, bytes)) in &counted {

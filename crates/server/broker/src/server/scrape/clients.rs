@@ -25,8 +25,10 @@ fn write_quotas(node: &NodeContext, encoder: &mut Encoder) {
             node.quotas.throttles(quota_type),
         );
     }
+
     let mut usage = node.quotas.usage();
     usage.cold_sort_by(|a, b| (b.rate / b.limit).total_cmp(&(a.rate / a.limit)));
+
     // Names that were shortened can be equal. The heavier account then wins.
     let accounts: BTreeMap<_, _> = usage
         .iter()
@@ -37,6 +39,7 @@ fn write_quotas(node: &NodeContext, encoder: &mut Encoder) {
     if accounts.is_empty() {
         return;
     }
+
     let mut write = |name, kind, help, value: fn(&Usage) -> f64| {
         let mut family = encoder.family(name, kind, help);
         for usage in accounts.values() {
@@ -62,6 +65,7 @@ fn write_quotas(node: &NodeContext, encoder: &mut Encoder) {
         "The quota at its last use.",
         |usage| usage.limit,
     );
+
     let help = "The sum of all throttle times.";
     write(
         "mainstem_quota_throttle_seconds_total",
@@ -79,18 +83,21 @@ fn write_pushed(node: &NodeContext, encoder: &mut Encoder) {
         "Clients that have asked which metrics to push.",
         instances,
     );
+
     let help = "Pushes of metrics that were refused.";
     encoder.counter(
         "mainstem_client_metrics_refused_pushes_total",
         help,
         metrics.refused_pushes.load(Relaxed),
     );
+
     let help = "Pushed values that are not shown, for their kind or for lack of memory.";
     encoder.counter(
         "mainstem_client_metrics_dropped_values_total",
         help,
         metrics.dropped_values.load(Relaxed),
     );
+
     // A client can send a series twice, and Prometheus would refuse the whole scrape for that.
     let mut families = BTreeMap::<&str, (bool, BTreeMap<Vec<(&str, &str)>, f64>)>::new();
     for report in &reports {
@@ -109,6 +116,7 @@ fn write_pushed(node: &NodeContext, encoder: &mut Encoder) {
             values.insert(own.clone().chain(labels).collect(), series.value);
         }
     }
+
     for (name, (is_counter, values)) in families {
         let kind = if is_counter {
             Kind::Counter

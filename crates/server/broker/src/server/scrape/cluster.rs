@@ -64,6 +64,7 @@ impl<'a> HostedPartitions<'a> {
             led: Vec::new(),
             producer_ids: 0,
         };
+
         for topic in image.topics() {
             let here = table.by_id(topic.id);
             let min_isr = here.map_or(1, |topic| {
@@ -74,6 +75,7 @@ impl<'a> HostedPartitions<'a> {
                     continue;
                 }
                 hosted.count += 1;
+
                 let led = here
                     .and_then(|topic| topic.partitions.get(index))
                     .map(|partition| &partition.log);
@@ -87,11 +89,13 @@ impl<'a> HostedPartitions<'a> {
                     hosted.offline += 1;
                     continue;
                 };
+
                 hosted.producer_ids += log.active_producers().len();
                 if led.is_none() || services.node.leader_for_clients(partition) != partition.leader
                 {
                     continue;
                 }
+
                 let min_isr = min_isr.min(partition.replication_factor());
                 hosted.led.push(LedPartition {
                     topic: &topic.name,
@@ -121,6 +125,7 @@ fn broker(services: &Services, encoder: &mut Encoder) {
         help,
         sessions,
     );
+
     let help = "Partitions in fetch sessions.";
     encoder.gauge(
         &format!("{cache}_numincrementalfetchpartitionscached"),
@@ -168,6 +173,7 @@ fn replica_manager(services: &Services, hosted: &HostedPartitions<'_>, encoder: 
             hosted.producer_ids,
         ),
     ];
+
     for (name, help, value) in gauges {
         encoder.gauge(&format!("kafka_server_replicamanager_{name}"), help, value);
     }
@@ -178,6 +184,7 @@ fn replica_manager(services: &Services, hosted: &HostedPartitions<'_>, encoder: 
         help,
         counters.isr_shrinks.get(),
     );
+
     let help = "Times that a partition led here gained a replica in sync.";
     encoder.counter(
         "kafka_server_replicamanager_isrexpands_total",
@@ -231,6 +238,7 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
             })
             .sum()
     };
+
     let counters = &services.node.metrics.metadata;
     let apply_errors = usize::try_from(counters.apply_errors.get()).unwrap_or(usize::MAX);
     let gauges: [(&str, &str, usize); 7] = [
@@ -270,6 +278,7 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
             apply_errors,
         ),
     ];
+
     for (name, help, value) in gauges {
         encoder.gauge(
             &format!("kafka_controller_kafkacontroller_{name}"),
@@ -277,12 +286,14 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
             value,
         );
     }
+
     let applied = "kafka_controller_kafkacontroller_lastappliedrecordoffset";
     encoder.gauge(
         applied,
         "Offset of the last metadata record.",
         image.last_offset().0,
     );
+
     let name = "kafka_controller_controllerstats_uncleanleaderelections_total";
     let help = "Leaders that may not have had all committed records.";
     encoder.counter(name, help, counters.unclean_leader_elections.get());
@@ -308,6 +319,7 @@ fn quorum(services: &Services, encoder: &mut Encoder) {
     encoder
         .family(&raft("current_state"), Kind::Gauge, help)
         .sample(&[("current_state", role)], 1);
+
     let help = "Node that leads the metadata quorum; -1 if none does.";
     encoder.gauge(
         &raft("current_leader"),
@@ -319,6 +331,7 @@ fn quorum(services: &Services, encoder: &mut Encoder) {
         "Epoch of the metadata quorum's leader.",
         quorum.leader_epoch.0,
     );
+
     let help = "Everything below it is committed in the metadata log.";
     encoder.gauge(&raft("high_watermark"), help, quorum.high_watermark.0);
     if let Some(end) = own
@@ -331,6 +344,7 @@ fn quorum(services: &Services, encoder: &mut Encoder) {
             end.0,
         );
     }
+
     let broker = |short| format!("kafka_server_brokermetadatametrics_{short}");
     let help = "Offset of the last metadata record that is in force on this broker.";
     encoder.gauge(
@@ -338,6 +352,7 @@ fn quorum(services: &Services, encoder: &mut Encoder) {
         help,
         services.node.applied_offset().0,
     );
+
     let help = "Changes of metadata that could not be carried out on this broker.";
     encoder.gauge(
         &broker("metadata_apply_error_count"),
@@ -398,6 +413,7 @@ fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
         "Brokers in the cluster.",
         image.live_brokers().count(),
     );
+
     let mut family = encoder.family(
         "kafka_broker_info",
         Kind::Gauge,
@@ -409,6 +425,7 @@ fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
             family.sample(&[("id", &broker.id.to_string()), ("address", &address)], 1);
         }
     }
+
     for (short, help, gauge) in PARTITION_GAUGES {
         let mut family =
             encoder.family(&format!("kafka_topic_partition_{short}"), Kind::Gauge, help);

@@ -35,6 +35,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
             voter.log_damage().found,
         );
     }
+
     let moves = services.storage.moves();
     let paused = moves.iter().filter(|described| described.is_paused).count();
     encoder.gauge(
@@ -57,6 +58,7 @@ fn damage(services: &Services, encoder: &mut Encoder) {
         .filter(|(_, damage)| *damage != DamageSummary::default())
         .collect();
     damaged.cold_sort_by_key(|(partition, _)| *partition);
+
     for (name, help, gauge) in DAMAGE_GAUGES {
         let mut family = encoder.family(name, Kind::Gauge, help);
         for (partition, damage) in damaged.iter().filter(|(_, damage)| gauge(damage) > 0) {
@@ -67,6 +69,7 @@ fn damage(services: &Services, encoder: &mut Encoder) {
             family.sample(&labels, gauge(damage));
         }
     }
+
     let count = damaged
         .iter()
         .filter(|(_, damage)| damage.damaged_places + damage.missing_offsets > 0)
@@ -110,12 +113,14 @@ fn scrubber(services: &Services, encoder: &mut Encoder) {
             )
             .sample(&[], count);
     }
+
     let help = "When the scrubber has last finished the log directory.";
     let mut family = encoder.family(
         "mainstem_scrubber_last_pass_timestamp_seconds",
         Kind::Gauge,
         help,
     );
+
     for (path, time_ms) in services.storage.last_scrubs() {
         family.sample(
             &[("logDirectory", &*path.to_string_lossy())],

@@ -53,6 +53,7 @@ impl GroupMetrics {
             .list(&List::default())
             .await
             .unwrap_or_default();
+
         for group in listed {
             *metrics
                 .by_state
@@ -63,6 +64,7 @@ impl GroupMetrics {
                 .insert(group.group_id.to_string(), group.members);
             metrics.collect_group(services, group.group_id).await;
         }
+
         let partitions = metrics
             .committed
             .keys()
@@ -86,6 +88,7 @@ impl GroupMetrics {
             .map(|((_, topic, index), _)| (topic, *index))
             .collect_set();
         let starts = list_offsets(services, lagging, EARLIEST).await;
+
         // Records that retention has removed wait for nobody.
         let unread = |((_, topic, index), offset): (&(String, String, i32), &i64)| {
             let start = starts
@@ -97,6 +100,7 @@ impl GroupMetrics {
                 self.end(topic, *index)?,
             ))
         };
+
         let ages = time_lag::measure(
             services,
             self.committed.iter().filter_map(unread).collect_map(),
@@ -118,6 +122,7 @@ impl GroupMetrics {
             member_epoch: -1,
             ..Default::default()
         };
+
         for topic in services
             .groups
             .execute(&group_id, fetch)
@@ -140,6 +145,7 @@ impl GroupMetrics {
             "Groups coordinated here.",
             self.by_state.values().sum::<usize>(),
         );
+
         for group_state in [
             "preparingrebalance",
             "completingrebalance",
@@ -159,10 +165,12 @@ impl GroupMetrics {
                 count,
             );
         }
+
         let mut family = encoder.family("mainstem_groups", Kind::Gauge, "Groups coordinated here.");
         for ((group_type, state), count) in &self.by_state {
             family.sample(&[("type", group_type.name()), ("state", state)], *count);
         }
+
         let mut family = encoder.family(
             "kafka_consumergroup_members",
             Kind::Gauge,
@@ -171,12 +179,14 @@ impl GroupMetrics {
         for (group, members) in &self.members {
             family.sample(&[("consumergroup", group)], *members);
         }
+
         let help = "Offset that the group has committed.";
         self.by_partition(encoder, "current_offset", help, |_, offset| Some(offset));
         let help = "Committed records that the group has not read. Negative if its offset is beyond the end.";
         self.by_partition(encoder, "lag", help, |(_, topic, index), offset| {
             Some(self.end(topic, *index)? - offset)
         });
+
         let help = "Age of the oldest record of the topic that the group has not processed.";
         let mut family = encoder.family("mainstem_consumergroup_lag_seconds", Kind::Gauge, help);
         for ((group, topic), lag_ms) in &self.lag_ms {
@@ -212,6 +222,7 @@ impl GroupMetrics {
             family.sample(&labels, value);
             *sums.entry((group, topic)).or_default() += value.max(0);
         }
+
         let mut family = encoder.family(
             &format!("kafka_consumergroup_{short}_sum"),
             Kind::Gauge,
@@ -257,6 +268,7 @@ async fn list_offsets(
                 timestamp,
                 ..Default::default()
             };
+
             match topics.last_mut().filter(|last| *last.name == **topic) {
                 Some(last) => last.partitions.push(partition),
                 None => topics.push(ListOffsetsTopic {
@@ -266,6 +278,7 @@ async fn list_offsets(
             }
         }
     }
+
     let responses = services.other_brokers.request_each(requests).await;
     for topic in responses.into_values().flat_map(|response| response.topics) {
         let found = topic

@@ -23,24 +23,28 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         encoder,
     );
     active_controller(Some(services), encoder);
+
     let help = "1 while this broker's session with the controller has ended.";
     encoder.gauge(
         "mainstem_broker_session_expired",
         help,
         usize::from(node.contact() != Contact::Controller),
     );
+
     let help = "1 while this broker is cut off from its cluster, and sends clients elsewhere.";
     encoder.gauge(
         "mainstem_broker_isolated",
         help,
         usize::from(node.is_isolated()),
     );
+
     let help = "Brokers on other nodes whose end this controller would notice at once.";
     encoder.gauge(
         "mainstem_controller_watched_brokers",
         help,
         node.metrics.watched_brokers.load(Relaxed),
     );
+
     let marks = [
         (
             "mainstem_broker_in_maintenance",
@@ -53,6 +57,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
             balance::DRAINING,
         ),
     ];
+
     let image = node.image();
     let resource = ::metadata::ConfigResource::broker(node.node_id);
     for (name, help, mark) in marks {
@@ -61,6 +66,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
             .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         encoder.gauge(name, help, usize::from(is_on));
     }
+
     let help = "Positions of groups that were moved back because a partition had lost its tail.";
     encoder.counter(
         "mainstem_group_rewinds_total",
@@ -115,6 +121,7 @@ fn disks(node: &NodeContext, encoder: &mut Encoder) {
     for (path, space) in &spaces {
         family.sample(&[("directory", path)], space.usable_bytes);
     }
+
     let mut family = encoder.family(
         "mainstem_disk_size_bytes",
         Kind::Gauge,

@@ -74,6 +74,7 @@ fn topics(services: &Services, table: &TopicTable, encoder: &mut Encoder) {
             family.sample(&[("topic", &*topic.name)], count);
         }
     }
+
     let mut family = encoder.family(
         "kafka_topic_partitions",
         Kind::Gauge,

@@ -16,6 +16,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         )
         .sample(&[("side", "leader")], leader.bytes())
         .sample(&[("side", "follower")], follower.bytes());
+
     let help = "The rate of the replication throttle, or 0 if there is none.";
     encoder
         .family(
@@ -25,6 +26,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         )
         .sample(&[("side", "leader")], leader.rate().unwrap_or(0))
         .sample(&[("side", "follower")], follower.rate().unwrap_or(0));
+
     let help = "New replicas that are not copied, because their disk is nearly full.";
     encoder.gauge(
         "mainstem_replication_paused_moves",

@@ -19,11 +19,13 @@ pub(super) fn write(services: &Services, lately: &MetricsWindow<'_>, encoder: &m
     purgatories(lately, encoder);
     connections(services, lately, encoder);
     threads(lately, encoder);
+
     let memory = &services.client_memory;
     let help = "Bytes of memory that connections hold for their clients.";
     encoder.gauge("mainstem_client_memory_used_bytes", help, memory.used());
     let help = "Bytes of memory that connections may hold for their clients.";
     encoder.gauge("mainstem_client_memory_limit_bytes", help, memory.limit());
+
     let totals = lately.totals;
     encoder.counter(
         "mainstem_network_bytes_read_total",
@@ -100,6 +102,7 @@ fn requests(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
             );
         }
     }
+
     // Kafka marks errors under the API's own name alone.
     let by_api = || {
         asked
@@ -109,6 +112,7 @@ fn requests(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     let help =
         "Errors in answers, one for each thing that was asked for; NONE is that it went well.";
     let mut errors = encoder.family(&name("errors_total"), Kind::Counter, help);
+
     for (request, api, _) in by_api() {
         for (error, count) in &api.errors {
             let error = ErrorCode(*error)
@@ -117,10 +121,12 @@ fn requests(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
             errors.sample(&[("request", request), ("error", &error)], *count);
         }
     }
+
     for (stage, short, help) in STAGES {
         let of = |api: &ApiTotals| api.stages[stage as usize].clone();
         summaries(encoder, &name(short), help, &asked, NANOSECONDS_IN_MS, of);
     }
+
     let help = "Bytes of a request.";
     summaries(encoder, &name("requestbytes"), help, &asked, 1.0, |api| {
         api.request_bytes.clone()
@@ -215,6 +221,7 @@ fn threads(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     if available.is_zero() {
         return;
     }
+
     let idle = (1.0 - busy.as_secs_f64() / available.as_secs_f64()).clamp(0.0, 1.0);
     let help = "Share of the time, 0 to 1, in which the threads that serve connections and requests had nothing to run.";
     encoder.gauge(

@@ -38,6 +38,7 @@ pub(super) fn write(security: &Security, encoder: &mut Encoder) {
     if listeners.is_empty() {
         return;
     }
+
     for (short, help, counter) in COUNTERS {
         let mut family = encoder.family(
             &format!("kafka_server_socket_server_metrics_{short}"),
@@ -51,12 +52,14 @@ pub(super) fn write(security: &Security, encoder: &mut Encoder) {
             );
         }
     }
+
     let help = "When this node's certificate for a listener expires, in seconds since 1970.";
     let mut family = encoder.family(
         "mainstem_tls_certificate_expiry_timestamp_seconds",
         Kind::Gauge,
         help,
     );
+
     for listener in listeners {
         if let Some(expiry) = listener
             .tls()
@@ -65,11 +68,13 @@ pub(super) fn write(security: &Security, encoder: &mut Encoder) {
             family.sample(&[("listener", &listener.name)], expiry);
         }
     }
+
     let help = "1 while changed certificates or SASL settings of a listener cannot be used, and the old ones stay.";
     let mut family = encoder.family("mainstem_listener_reload_failed", Kind::Gauge, help);
     for listener in listeners {
         family.sample(&[("listener", &listener.name)], listener.is_outdated());
     }
+
     let help = "Keys of the identity provider that a listener validates OAUTHBEARER tokens with.";
     let mut family = encoder.family("mainstem_oauthbearer_keys", Kind::Gauge, help);
     for listener in listeners {

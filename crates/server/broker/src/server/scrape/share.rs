@@ -36,6 +36,7 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
         "Committed records that the share group has not completed.",
         &lags,
     );
+
     let image = services.node.image();
     let in_flight = services
         .share
@@ -50,6 +51,7 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
                 value,
             })
         });
+
     let help = "Offsets from the start offset to the last one that was delivered.";
     by_partition(
         encoder,
@@ -57,6 +59,7 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
         help,
         &in_flight.collect::<Vec<_>>(),
     );
+
     let (sessions, partitions) = services.share.sessions.lock().sizes();
     encoder.gauge(
         "kafka_server_sharesessioncache_sharesessionscount",
@@ -88,6 +91,7 @@ fn write_counters(services: &Services, encoder: &mut Encoder) {
     for (name, counter) in types {
         family.sample(&[("acktype", name)], counter.load(Relaxed));
     }
+
     let others = [
         (
             "mainstem_share_deliveries_total",
@@ -125,6 +129,7 @@ fn write_counters(services: &Services, encoder: &mut Encoder) {
             &counters.failed_writes,
         ),
     ];
+
     for (name, help, counter) in others {
         encoder.counter(name, help, counter.load(Relaxed));
     }
@@ -150,6 +155,7 @@ async fn collect_progress(services: &Services, starts: &mut Vec<Sample>, lags: &
         });
         let partitions = partitions.collect_set();
         let all = share_offsets::progress(services, &group_id, &partitions).await;
+
         for topic in &topics {
             for &partition in &topic.partitions {
                 let Some(Ok(progress)) = all.get(&(topic.topic_id, partition)) else {

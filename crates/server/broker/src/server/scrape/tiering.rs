@@ -105,6 +105,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
             );
         }
     }
+
     for (name, help, gauge) in GAUGES {
         let mut family = encoder.family(
             &format!("kafka_server_brokertopicmetrics_{name}"),
@@ -121,12 +122,14 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
             family.sample(&[("topic", &*topic.name)], sum);
         }
     }
+
     let counts = tiering.store.counts();
     let mut family = encoder.family(
         "mainstem_remote_requests_total",
         Kind::Counter,
         "Requests to the remote store.",
     );
+
     for (operation, count) in [
         ("get", &counts.get),
         ("put", &counts.put),
@@ -135,6 +138,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
     ] {
         family.sample(&[("operation", operation)], count.load(Relaxed));
     }
+
     encoder.gauge(
         "mainstem_remote_cache_bytes",
         "Memory with what was read from the remote store.",

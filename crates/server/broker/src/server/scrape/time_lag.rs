@@ -78,6 +78,7 @@ pub(super) async fn measure(
     };
     let (mut done, mut searches): (Vec<_>, Vec<_>) =
         ends.into_iter().map(search).partition(Search::is_done);
+
     // If time is short, it is not always the same groups that are left out.
     searches.shuffle(&mut rand::rng());
     let mut local = Vec::new();
@@ -91,6 +92,7 @@ pub(super) async fn measure(
             None => remote.push(search),
         }
     }
+
     let threads = &services.node.host.threads;
     let read = move || {
         local
@@ -103,11 +105,13 @@ pub(super) async fn measure(
         remote = fetch_once(services, remote).await;
         done.extend(remote.extract_if(.., |search| search.is_done()));
     }
+
     done.extend(local.await.unwrap_or_default());
     let found = done
         .iter()
         .filter_map(|search| Some((search.position.clone(), search.timestamp?)));
     *services.node.metrics.lag_timestamps.lock() = found.collect_map();
+
     let now_ms = services.node.now_ms();
     let age = |search: Search| match search.timestamp {
         Some(timestamp) => (timestamp >= 0).then(|| (search.position, (now_ms - timestamp).max(0))),
@@ -139,6 +143,7 @@ fn read_here(
             // A later scrape finds it in the cache.
             Some(Poll::Pending) => None,
         };
+
         let fetched = fetched.filter(|fetched| fetched.size > 0)?;
         search.look_at(fetched.chunks.concat().into())?;
     }
@@ -156,17 +161,20 @@ async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
         let Some(topic) = image.topic_named(name) else {
             continue;
         };
+
         let Some(leader) = topic
             .partition(*index)
             .and_then(|partition| partition.leader)
         else {
             continue;
         };
+
         // A request names a partition only once.
         if asked.contains_key(&(topic.id.0, *index)) {
             waiting.push(search);
             continue;
         }
+
         let partitions = vec![FetchPartition {
             partition: *index,
             fetch_offset: search.unread.start,
@@ -189,6 +197,7 @@ async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
             .push(wanted);
         asked.insert((topic.id.0, *index), search);
     }
+
     for response in services
         .other_brokers
         .request_each(requests)
@@ -215,6 +224,7 @@ async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
                 }
             }
         }
+
         // A large batch is sent only as the first of a response. Without any batch, asking again would not help.
         waiting.extend(empty.into_iter().filter(|_| has_records));
     }

@@ -11,6 +11,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
     for (member, subscriber) in problem.members.iter().enumerate() {
         members_of[subscriber.class].push(member);
     }
+
     let mut targets = vec![Assignment::new(); problem.members.len()];
     for (topic_id, topic) in &problem.topics {
         let count = topic.partition_count;

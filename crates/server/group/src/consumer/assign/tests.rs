@@ -74,6 +74,7 @@ fn range_orders_static_members_by_their_instance_ids() {
             previous: None,
         });
     }
+
     let order = problem
         .solve(Assignor::Range)
         .map(|(member, target)| format!("{}{}", member.member_id, target.first().unwrap().1));

@@ -24,6 +24,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
         .map(|(topic_id, topic)| (*topic_id, vec![None; topic.partition_count]))
         .collect_map();
     let mut loads = Loads::new(problem, keep_previous(problem, &mut owners));
+
     // Topics with few subscribers leave the least choice, so they come first.
     let mut topics: Vec<_> = problem.topics.iter().collect();
     topics.sort_by_cached_key(|(_, topic)| {
@@ -33,6 +34,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
             .map(|class| loads.by_class[*class].len())
             .sum::<usize>()
     });
+
     for (topic_id, topic) in &topics {
         assign_free(
             &mut loads,
@@ -40,6 +42,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
             owners.get_mut(*topic_id).expect("every topic has owners"),
         );
     }
+
     if problem.classes.len() == 1 {
         balance_one_class(&mut loads, &mut owners);
     } else {
@@ -53,6 +56,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
             }
         }
     }
+
     let mut targets = vec![Assignment::new(); problem.members.len()];
     for (topic_id, owners) in owners {
         for (index, owner) in (0..).zip(owners) {
@@ -155,6 +159,7 @@ fn keep_previous(problem: &Problem<'_>, owners: &mut Owners) -> Vec<usize> {
             })
         })
     };
+
     let kept = problem
         .members
         .iter()
@@ -200,6 +205,7 @@ fn balance<'a>(
     for owner in partitions {
         owned.entry(owner.member).or_default().push(owner);
     }
+
     owned
         .values_mut()
         .for_each(|partitions| partitions.sort_by_key(|owner| owner.is_new));
@@ -209,6 +215,7 @@ fn balance<'a>(
         .collect();
     let mut receivers = Receivers::new(loads, classes);
     let mut moves = 0;
+
     while let Some((load, donor)) = donors
         .pop()
         .filter(|(load, _)| *load >= receivers.lowest_load() + 2)

@@ -109,6 +109,7 @@ impl World {
             (&joined.member_id, joined.leader.as_str()),
             (&classic_id(name), "")
         );
+
         let synced = self
             .ask(Sync {
                 protocol: joined.protocol,
@@ -350,6 +351,7 @@ fn a_classic_member_must_fit_the_group_and_keep_to_its_timeouts() {
         },
         "MEMBER_ID_REQUIRED",
     );
+
     // `d` never syncs, and `c` never joins again.
     world.ask(first_join("d", "a")).unwrap();
     world.wait(5000);

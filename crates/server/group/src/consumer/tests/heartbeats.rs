@@ -119,6 +119,7 @@ fn a_bad_heartbeat_changes_nothing() {
     ] {
         world.check(heartbeat, expected);
     }
+
     assert_eq!(
         (world.summary(), world.log.entries.len()),
         (String::new(), 0)
@@ -155,6 +156,7 @@ fn a_member_that_keeps_partitions_is_removed_at_its_rebalance_timeout() {
         world.check(beat("x", 2), "UNKNOWN_MEMBER_ID");
         world.check(beat("y", 3), "4: a0 a1 a2 a3");
     }
+
     let mut world = two_members();
     world.wait(20_000);
     assert_eq!(world.summary(), "consumer Stable 2");
@@ -276,6 +278,7 @@ fn ten_thousand_members_settle_with_a_few_records_each_and_then_write_nothing() 
     world.set_topic('c', 1000);
     world
         .configure(|_, settings| settings.consumer_assignment_interval_ms = Duration::from_secs(1));
+
     let mut requests: Vec<_> = (0..MEMBERS)
         .map(|member| join(&member.to_string(), "c"))
         .collect();

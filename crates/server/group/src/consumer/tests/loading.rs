@@ -72,6 +72,7 @@ fn a_log_that_is_compacted_while_it_is_loaded_gives_the_same_group() {
     world.check(join("z", "a"), "3:");
     world.check(owning("y", 2, "a0 a1"), "3: a0 a1");
     world.check(beat("z", 3), "3: a2 a3");
+
     // The last record of `y` now comes after that in which `z` got two of its partitions.
     world.check(join("w", "b"), "4: b0 b1");
     world.check(beat("y", 3), "4");

@@ -98,6 +98,7 @@ fn an_older_epoch_commits_only_what_the_member_has_held_since() {
         assert_eq!(world.offsets(), "a0@2 a1@2 a3@1");
         world.reload();
     }
+
     // It still holds what it has been told to give up.
     world.check(
         Heartbeat {
@@ -209,6 +210,7 @@ fn only_what_no_member_uses_can_be_deleted() {
         "NONE",
     );
     assert_eq!(world.summary(), "");
+
     let is_tombstone =
         |entry: &Entry| matches!(entry, Entry::Record(_, record) if record.value.is_none());
     assert!(compacted(&world.log.entries).iter().all(is_tombstone));

@@ -104,6 +104,7 @@ impl Client {
             self.run_modern(world, has_changed)
         };
         self.is_unsure = is_lost || result.is_err();
+
         match result {
             _ if is_lost => {}
             Ok((epoch, assigned)) => {
@@ -150,6 +151,7 @@ impl Client {
                 .map(|()| (self.epoch, None))
                 .map_err(code);
         }
+
         let join = classic_join(&name, SUBSCRIPTIONS[self.subscription].0, &self.owned);
         let generation = world
             .ask(Join {
@@ -159,6 +161,7 @@ impl Client {
             .map_err(code)?
             .generation
             .0;
+
         let synced = world.ask(sync(&name, generation)).map_err(code)?;
         Ok((generation, Some(world.decoded(&synced.assignment))))
     }
@@ -178,6 +181,7 @@ impl Client {
             }
             true => drop(world.ask(self.heartbeat(if self.index >= 2 { -2 } else { -1 }))),
         }
+
         *self = Self {
             index: self.index,
             restarts: self.restarts + 1,
@@ -271,6 +275,7 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
                     .all(|partition| group.index.holders.get(partition) == 1)
             }));
         }
+
         if !new.is_empty() || world.log.refuse.is_some() {
             assert_same(&follower, world.driver.core());
         }
@@ -291,6 +296,7 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
                 .filter(|(id, _)| *id == topic.id)
                 .count()
         };
+
         let expected = if clients.iter().any(|client| subscribes(&client)) {
             topic.partition_count as usize
         } else {

@@ -84,6 +84,7 @@ impl Acknowledgements {
             {
                 return Err(Error::Malformed { first, last });
             }
+
             next = last + 1;
             for (offset, code) in (first..next).zip(types) {
                 let kind = match *code {
@@ -154,6 +155,7 @@ impl SharePartition {
                 }
             }
         }
+
         self.advance();
         Ok(())
     }

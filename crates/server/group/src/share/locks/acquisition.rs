@@ -169,6 +169,7 @@ impl SharePartition {
                 batch.end
             });
         }
+
         let mut from = batch.start;
         while let Some((run, count)) = self.next_available(from..batch.end) {
             let mut taken = run.end - run.start;
@@ -182,12 +183,14 @@ impl SharePartition {
                     fetch.remaining = fetch.remaining.min(allowed);
                 }
             }
+
             if is_strict || throttle.is_some() {
                 taken = taken.min(fetch.remaining);
             }
             if taken <= 0 {
                 return;
             }
+
             from = run.start.plus(taken);
             let count = count.saturating_add(1);
             self.lock(run.start..from, &fetch.member_id, count, until);
@@ -213,6 +216,7 @@ impl SharePartition {
         if count >= limit - 1 {
             return Some(1);
         }
+
         let (run, _) = self.next_available(offset..self.end)?;
         let halvings = u32::from((count - threshold + 1).unsigned_abs());
         Some(

@@ -129,6 +129,7 @@ impl ShareGroup {
                     .topic(*id)
                     .is_some_and(|topic| topics.contains(&topic.name))
             });
+
             let previous_epoch = if old.epoch == target_epoch {
                 old.previous_epoch
             } else {
@@ -198,12 +199,14 @@ impl ShareGroup {
             }
             assigned != self.assignable(subscribed, turn.cluster)
         };
+
         if !has_new_topics
             && hash == self.metadata_hash
             && (self.target.epoch < self.epoch || !misses_partitions())
         {
             return self.epoch;
         }
+
         let epoch = self.epoch.saturating_add(1);
         turn.out.records.push(records::epoch(&self.id, epoch, hash));
         epoch
@@ -238,6 +241,7 @@ impl ShareGroup {
                 .collect_set(),
             previous: self.target.members.get(*member_id),
         });
+
         let mut assigned = assignor::assign(&subscribers.collect::<Vec<_>>(), assignable);
         for ((member_id, _), partitions) in members.iter().zip(&assigned) {
             if self.target.members.get(*member_id) != Some(partitions) {
@@ -246,6 +250,7 @@ impl ShareGroup {
                     .push(records::target(&self.id, member_id, partitions));
             }
         }
+
         turn.out
             .records
             .push(records::target_epoch(&self.id, epoch, turn.now.unix_ms));

@@ -150,6 +150,7 @@ pub(super) fn topics(group_id: &GroupId, topics: &StateTopics) -> CoordinatorRec
             });
         infos.collect()
     };
+
     let deleting = topics.deleting.iter().map(|(id, name)| TopicInfo {
         topic_id: id.0,
         topic_name: name.clone(),
@@ -270,6 +271,7 @@ pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Reco
                     })
                     .collect_map()
             };
+
             let deleting = value
                 .deleting_topics
                 .into_iter()

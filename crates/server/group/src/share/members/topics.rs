@@ -121,6 +121,7 @@ impl ShareGroup {
                 is_under_way(self.deleting_until) && self.topics.deleting.contains_key(topic_id);
             !indexes.is_empty() && !is_deleting
         });
+
         if missing.is_empty() {
             return;
         }
@@ -132,6 +133,7 @@ impl ShareGroup {
                     .for_each(|index| topics.begin_initializing((*topic_id, *index), cluster));
             }
         });
+
         // The group reads a partition that is added to one of its topics from the beginning, or it would miss records.
         let with_start = |topic: TopicPartitions| {
             let is_known = self.topics.initialized.contains_key(&topic.topic_id);
@@ -182,6 +184,7 @@ impl ShareGroup {
         {
             return Err(Failure::DeletingShareState(self.id.clone()));
         }
+
         let epoch = self.epoch.saturating_add(1);
         let cluster = turn.cluster;
         turn.out.records.push(records::epoch(&self.id, epoch, 0));
@@ -220,6 +223,7 @@ impl ShareGroup {
                 .as_ref()
                 .is_none_or(|topics| topics.contains(*id))
         });
+
         let cluster = turn.cluster;
         let mut found = Vec::new();
         self.change_topics(turn, |topics| {

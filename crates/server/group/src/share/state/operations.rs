@@ -180,6 +180,7 @@ pub(super) fn check_fields(key: &ShareKey, operation: &Operation) -> Result<(), 
             });
         }
     }
+
     at_least("the partition", key.partition.into(), 0)?;
     match operation {
         Operation::Initialize {

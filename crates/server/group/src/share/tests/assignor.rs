@@ -33,6 +33,7 @@ fn members_come_and_go_and_the_assignment_stays_even() {
                     "{case}"
                 );
             }
+
             let mut loads: Vec<_> = assigned
                 .iter()
                 .map(|member| member.values().flatten().count())

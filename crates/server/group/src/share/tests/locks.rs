@@ -58,6 +58,7 @@ impl Queue {
             self.locks
                 .acquire(self.now, &mut fetch, (from, &read), &self.limits);
         }
+
         fetch
             .ranges()
             .iter()
@@ -133,6 +134,7 @@ fn only_what_is_released_comes_again() {
         queue.try_acknowledge("a", &[(0, 4, &[ACCEPT, RELEASE, REJECT, GAP, ACCEPT])]),
         Ok(())
     );
+
     let changes = queue.store();
     assert_eq!(
         (changes.start_offset, changes.complete_count),
@@ -189,10 +191,12 @@ fn acknowledgements_count_all_or_not_at_all() {
         ),
         (&[(0, 1, &[ACCEPT, 5])], Error::UnknownType(5)),
     ];
+
     for (batches, expected) in cases {
         assert_eq!(queue.try_acknowledge("a", batches), Err(expected));
         assert_eq!(queue.locks.take_changes(), None);
     }
+
     assert_eq!(
         Acknowledgements::parse([(0, 0, &[RENEW][..])], false),
         Err(Error::UnknownType(RENEW))
@@ -239,6 +243,7 @@ fn a_record_that_kills_its_consumers_takes_no_other_with_it() {
                 accepted.extend(first..=last);
             }
         }
+
         assert_eq!(sizes, [8, 8, 8, 4, 1]);
         assert_eq!(accepted, [0, 1, 3, 4, 5, 6, 7]);
         assert_eq!(

@@ -117,6 +117,7 @@ impl Group {
                     .map(move |index| (index, start.0))
             })
             .collect();
+
         let partitions = all
             .iter()
             .filter(|_| succeeds)
@@ -193,6 +194,7 @@ fn a_silent_member_is_removed_also_by_the_next_coordinator() {
         [group.heartbeat("b"), group.heartbeat("a")],
         [Some(vec![1]), Some(vec![0])]
     );
+
     let before = group.describe();
     group.reload();
     assert_eq!(group.describe(), before);
@@ -269,6 +271,7 @@ fn a_group_goes_after_its_state_and_leaves_no_record() {
             })
             .is_err()
     );
+
     for deleted in [[].into(), [TOPIC].into()] {
         assert!(
             group
@@ -289,12 +292,14 @@ fn a_group_goes_after_its_state_and_leaves_no_record() {
             Ok(())
         );
     }
+
     assert_eq!(
         group.execute(DeleteGroup {
             group_id: "g".into()
         }),
         Ok(())
     );
+
     let mut compacted = BTreeMap::new();
     for entry in &group.log.entries {
         let Entry::Record(_, record) = entry else {
@@ -316,6 +321,7 @@ fn each_alteration_has_a_higher_state_epoch() {
         [group.execute(begin()), group.execute(begin())],
         [Ok(2), Ok(3)]
     );
+
     let report = Initialized {
         group_id: "g".into(),
         partitions: vec![(TOPIC, 1)],
@@ -345,6 +351,7 @@ fn no_state_epoch_is_repeated_after_a_deletion() {
             };
             epochs.push(group.execute(begin).expect("the group is empty"));
         }
+
         assert!(
             group
                 .execute(BeginDeletion {
@@ -360,6 +367,7 @@ fn no_state_epoch_is_repeated_after_a_deletion() {
             }),
             Ok(())
         );
+
         if deletes_group {
             assert_eq!(
                 group.execute(DeleteGroup {
@@ -368,6 +376,7 @@ fn no_state_epoch_is_repeated_after_a_deletion() {
                 Ok(())
             );
         }
+
         if reloads {
             group.reload_from(if deletes_group && compacts {
                 group.log.entries.len()
@@ -376,6 +385,7 @@ fn no_state_epoch_is_repeated_after_a_deletion() {
             });
         }
     }
+
     assert!(
         epochs.is_sorted_by(|earlier, later| earlier < later),
         "{epochs:?}"

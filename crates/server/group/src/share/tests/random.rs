@@ -57,6 +57,7 @@ impl World {
             state_epoch: 1,
             start_offset: Offset(0),
         });
+
         let mut next = 0;
         for _ in 0..40 {
             let first = next + world.below(8) / 6 * 3;
@@ -107,6 +108,7 @@ impl World {
                 .take(count)
                 .cloned()
                 .collect();
+
             if read.is_empty() {
                 break;
             }
@@ -117,12 +119,14 @@ impl World {
                 &self.limits,
             );
         }
+
         assert!(mode == AcquireMode::BatchOptimized || fetch.count() <= max_records);
         assert!(
             fetch
                 .ranges()
                 .is_sorted_by(|a, b| a.offsets.end <= b.offsets.start)
         );
+
         for range in fetch.ranges() {
             assert!(range.delivery_count <= self.limits.delivery_count_limit);
             for offset in range.offsets.start.0..range.offsets.end.0 {
@@ -152,6 +156,7 @@ impl World {
             if kind == 0 {
                 continue;
             }
+
             let parsed = Acknowledgements::parse([(offset, offset, &[kind][..])], false)
                 .expect("it is well formed");
             assert_eq!(
@@ -188,10 +193,12 @@ impl World {
                 batches,
             }));
         }
+
         if !(arrives && is_answered) {
             return self.locks.not_stored(changes);
         }
         self.locks.stored(&changes);
+
         let confirmed = self
             .unconfirmed
             .extract_if(.., |(revision, _)| *revision <= changes.revision);
@@ -249,6 +256,7 @@ fn no_accepted_record_comes_again_and_none_is_lost() {
                 }
             }
         }
+
         world.fail_over();
         for _ in 0..300 {
             world.fetch("a");
@@ -256,6 +264,7 @@ fn no_accepted_record_comes_again_and_none_is_lost() {
             world.write_dead_letters();
             world.write(true, true);
         }
+
         let end = world.log.last().expect("the log has batches").offsets.end;
         assert_eq!(world.execute(Operation::Summarize).start_offset, end);
         assert_eq!(
@@ -264,6 +273,7 @@ fn no_accepted_record_comes_again_and_none_is_lost() {
                 .filter(|offset| world.is_record(*offset))
                 .collect()
         );
+
         for (length, states) in world.history.iter().filter(|_| seed % 10 == 0) {
             assert_eq!(
                 &world.store.loaded(0..*length),

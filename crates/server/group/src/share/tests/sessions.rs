@@ -67,6 +67,7 @@ fn a_session_remembers_its_partitions_and_counts_its_requests() {
         Ok(vec![5]),
         "its own place is free for it"
     );
+
     let update = SessionUpdate {
         epoch: 0,
         named: &[],

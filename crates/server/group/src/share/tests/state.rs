@@ -82,6 +82,7 @@ fn both_epochs_fence() {
     );
     assert_eq!(store.execute("other", Summarize), Ok(ShareState::default()));
     assert!(store.execute("g", Read(LeaderEpoch(3))).is_ok());
+
     let old_leader = Err(Error::FencedLeaderEpoch {
         sent: 2,
         current: 3,
@@ -99,6 +100,7 @@ fn both_epochs_fence() {
             .is_ok()
     );
     assert_eq!(store.execute("g", Read(LeaderEpoch(2))), old_leader);
+
     let old_state = Err(Error::FencedStateEpoch {
         sent: 1,
         current: 2,
@@ -132,6 +134,7 @@ fn a_write_for_deleted_state_does_not_reach_the_new_state() {
                 )
                 .is_ok()
         );
+
         let late = || Write(state((5, 0), 7, &[(7, 9, 0, 1)]));
         assert!(store.execute("g", Delete).is_ok());
         assert_eq!(store.execute("g", late()), Err(Error::Uninitialized));
@@ -194,12 +197,14 @@ fn fields_out_of_range_are_refused() {
         Write(state((1, 0), 0, &[(5, 4, 0, 1)])),
         Write(state((1, 0), 0, &[(0, i64::MAX, 0, 1)])),
     ];
+
     for operation in operations {
         assert!(matches!(
             store.execute("g", operation),
             Err(Error::InvalidField { .. })
         ));
     }
+
     assert!(matches!(
         store.execute(&"g".repeat(40_000), Summarize),
         Err(Error::InvalidField { .. })
@@ -212,6 +217,7 @@ fn a_snapshot_follows_the_updates_and_a_tombstone_has_its_key() {
     for start in 0..5 {
         assert!(store.execute("g", Write(state((1, 0), start, &[]))).is_ok());
     }
+
     assert!(store.request(Request::ForgetTopics([TOPIC].into())).is_ok());
     assert!(store.execute("g", Delete).is_ok());
     let kind = |entry: &Entry| match entry {
@@ -246,6 +252,7 @@ fn a_cold_partition_holds_the_log_back_only_until_its_next_snapshot() {
                 .is_ok()
         );
     }
+
     let before = |store: &mut Store| {
         store
             .wait(1000)

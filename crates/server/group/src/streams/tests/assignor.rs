@@ -30,6 +30,7 @@ fn assigned(
             },
         )
     };
+
     let id = MemberId::default();
     let states = members.iter().map(state).collect::<Vec<_>>();
     let participants = states.iter().map(|(metadata, current)| Participant {
@@ -76,6 +77,7 @@ fn the_tasks_of_a_member_that_is_gone_go_to_their_standbys() {
         .unwrap()
         .0
         .clone();
+
     let heir = ["b", "c"]
         .into_iter()
         .find(|id| world.clients[*id].tasks.contains_key(&lost))
@@ -155,6 +157,7 @@ fn a_small_zone_gets_a_copy_of_every_task() {
             Tasks::new(),
         )
     };
+
     let standbys = Standbys {
         replicas: 1,
         rack_aware_tags: vec!["zone".to_owned()],

@@ -96,6 +96,7 @@ fn a_lost_response_is_repeated_and_other_epochs_are_fenced() {
         ErrorCode::FENCED_MEMBER_EPOCH
     );
     assert_eq!(world.beat("a"), lost);
+
     for member_epoch in [1, lost.member_epoch + 1] {
         let result = world.execute(Heartbeat {
             member_epoch,
@@ -103,6 +104,7 @@ fn a_lost_response_is_repeated_and_other_epochs_are_fenced() {
         });
         assert_eq!(code(result), ErrorCode::FENCED_MEMBER_EPOCH);
     }
+
     world.clients.clear();
     assert_eq!(world.beat("a").tasks, lost.tasks, "a member may join again");
 }
@@ -117,6 +119,7 @@ fn silent_and_slow_members_are_removed_also_after_a_failover() {
         if fails_over {
             world.fail_over();
         }
+
         world.wait(19_999);
         assert_eq!(world.describe().members.len(), 2);
         world.wait(1);
@@ -275,6 +278,7 @@ fn endpoints_are_sent_when_they_change_and_after_a_failover() {
             .endpoints
             .map(|all| all.into_iter().map(line).collect::<Vec<_>>().join(" | "))
     };
+
     for (id, port) in [("a", 1), ("b", 2)] {
         world
             .send(Heartbeat {
@@ -286,6 +290,7 @@ fn endpoints_are_sent_when_they_change_and_after_a_failover() {
             })
             .unwrap();
     }
+
     world.settle(&[]);
     let mut known = 0;
     let both = r#"2 [("a", [1])] | 1 [("a", [0]), ("b", [0])]"#;
@@ -306,6 +311,7 @@ fn a_static_member_returns_to_its_tasks_without_a_rebalance() {
     world.limit_size(2);
     world.send(static_request(&world, "a1", "one")).unwrap();
     world.settle(&["b"]);
+
     let epoch = world.describe().group_epoch;
     assert_eq!(
         code(world.send(world.request("c"))),
@@ -315,6 +321,7 @@ fn a_static_member_returns_to_its_tasks_without_a_rebalance() {
         code(world.send(static_request(&world, "a2", "one"))),
         ErrorCode::UNRELEASED_INSTANCE_ID
     );
+
     let old = static_request(&world, "a1", "one");
     world
         .send(Heartbeat {
@@ -359,6 +366,7 @@ fn a_commit_with_an_older_epoch_counts_for_tasks_that_the_member_ran_then() {
         assert_eq!(commit(&mut world, "", -1, 0), ErrorCode::UNKNOWN_MEMBER_ID);
         world.fail_over();
     }
+
     world.leave("a");
     assert_eq!(commit(&mut world, "", -1, 0), ErrorCode::NONE);
 }
@@ -386,12 +394,14 @@ fn a_deleted_group_leaves_a_tombstone_for_each_key() {
             group_id: GROUP.into(),
         })
         .unwrap();
+
     let mut last = BTreeMap::new();
     for entry in &world.log.entries {
         if let Entry::Record(_, record) = entry {
             last.insert(&record.key, &record.value);
         }
     }
+
     assert!(last.values().all(|value| value.is_none()), "{last:?}");
     assert_eq!(world.replayed().core().group_count(), 0);
 }
@@ -404,6 +414,7 @@ fn invalid_heartbeats_change_nothing() {
     let beat = world.request("a");
     let records = world.log.entries.len();
     let owning = |id| Some([(task(id), Role::Active)].into());
+
     for request in [
         Heartbeat {
             member_id: "".into(),
@@ -468,6 +479,7 @@ fn invalid_heartbeats_change_nothing() {
             "{request:?}"
         );
     }
+
     assert_eq!(
         code(world.execute(Heartbeat {
             group_id: "other".into(),

@@ -48,6 +48,7 @@ fn check(world: &mut World, seed: u64) {
         members.map(|it| (it.metadata.process_id.as_str(), it.current.held().collect())),
         seed,
     );
+
     // A client stops when its session may have ended.
     for (_, client) in world
         .clients
@@ -56,6 +57,7 @@ fn check(world: &mut World, seed: u64) {
     {
         (client.epoch, client.tasks) = (0, Tasks::new());
     }
+
     check_exclusive(
         world
             .clients
@@ -102,12 +104,14 @@ fn replace_static(world: &mut World, random: &mut Random, step: usize) {
         instance_id: Some("static".into()),
         ..world.request(id)
     };
+
     if let Some(id) = old {
         let _ = world.send(Heartbeat {
             member_epoch: -2,
             ..request(world, &id)
         });
     }
+
     let _ = world.send(request(
         world,
         &format!("{}s{step}", ["a", "b", "f"][random.below(3)]),
@@ -121,6 +125,7 @@ fn act(world: &mut World, random: &mut Random, step: usize, seed: u64) {
         _ => MEMBERS[random.below(MEMBERS.len())],
     };
     let is_member = world.clients.get(id).is_some_and(|client| client.epoch > 0);
+
     match random.below(40) {
         0 | 1 if is_member => drop(world.send(Heartbeat {
             member_epoch: -1,
@@ -162,6 +167,7 @@ fn check_end(world: &mut World, seed: u64) {
         }
         world.clients.entry("a1".to_owned()).or_default();
     }
+
     let described = world.describe();
     assert_eq!(described.state, "Stable", "seed {seed}");
     let count = |tasks: &Tasks, role| tasks.values().filter(|held| **held == role).count();
@@ -176,6 +182,7 @@ fn check_end(world: &mut World, seed: u64) {
         active.iter().max().unwrap() - active.iter().min().unwrap() <= 1,
         "seed {seed}: {active:?}"
     );
+
     let processes: BTreeSet<&Text> = described
         .members
         .iter()
@@ -195,6 +202,7 @@ fn check_end(world: &mut World, seed: u64) {
         8 * replicas.min(processes.len() - 1),
         "seed {seed}"
     );
+
     for member in &described.members {
         assert_eq!(member.assigned, member.target, "seed {seed}");
         assert_eq!(
@@ -229,6 +237,7 @@ fn tasks_stay_exclusive_and_the_log_gives_the_state() {
                 "seed {seed}, step {step}"
             );
         }
+
         check_end(&mut world, seed);
         check_compacted(&mut world, &mut random, seed);
     }

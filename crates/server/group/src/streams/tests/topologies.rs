@@ -62,6 +62,7 @@ fn topics_that_do_not_fit_are_a_status() {
         "b=1",
         "MissingSourceTopics: Source topics a, c, d and 1 additional topics are missing.",
     );
+
     let differ =
         "IncorrectlyPartitionedTopics: Following topics do not have the same number of partitions:";
     check("a b &a,b", "a=2 b=3", &format!("{differ} [{{a=2, b=3}}]"));
@@ -70,6 +71,7 @@ fn topics_that_do_not_fit_are_a_status() {
         "a=2 b=3",
         &format!("{differ} [{{b=3, r=4}}]"),
     );
+
     let existing =
         "IncorrectlyPartitionedTopics: Existing topic log has different number of partitions:";
     check(
@@ -96,6 +98,7 @@ fn a_topology_that_cannot_work_is_refused() {
         },
         "its epoch is -1",
     );
+
     let mut twice = topology_record("a; b");
     twice.subtopologies[1].subtopology_id = "0".into();
     check_refused(twice, "two subtopologies have the id `0`");

@@ -24,6 +24,7 @@ fn a_task_moves_once_its_next_member_has_caught_up() {
         world.settle(&[]);
         assert_eq!(world.tasks(), "a: 0_0 0_1 | b: 0_1w", "{offset} of {end}");
     }
+
     world.report("b", &[("0_1", 490, 500)]);
     assert_eq!(world.beat("b").member_epoch, before.group_epoch + 1);
     assert_eq!(
@@ -100,6 +101,7 @@ fn a_warm_up_without_a_lag_ends_when_its_offset_stands_still_or_after_three_inte
         if !restores_active_task {
             world.clients.get_mut("b").unwrap().progress = Some(BTreeMap::new());
         }
+
         assert_eq!(world.beat("b").task_offset_interval, Duration::from_secs(5));
         for beat in 0..beats {
             assert_eq!(world.tasks(), "a: 0_0 0_1 0_3 | b: 0_2 0_3w");
@@ -107,6 +109,7 @@ fn a_warm_up_without_a_lag_ends_when_its_offset_stands_still_or_after_three_inte
             world.report("b", &[("0_3", beat * records_per_beat, i64::MAX)]);
             world.settle(&[]);
         }
+
         assert_eq!(world.tasks(), "a: 0_0 0_1 | b: 0_2 0_3");
         assert_eq!(
             world.beat("b").task_offset_interval,

@@ -45,6 +45,7 @@ impl Decide for CreateAclsRequest {
                 error_message,
             });
         }
+
         Ok(Decision {
             records,
             reply: CreateAclsResponse {
@@ -105,6 +106,7 @@ fn validate(image: &MetadataImage, creation: &AclCreation) -> Result<Acl, Error>
             Permission::from_wire,
         )?,
     };
+
     let Acl {
         resource_name: name,
         principal,
@@ -117,6 +119,7 @@ fn validate(image: &MetadataImage, creation: &AclCreation) -> Result<Acl, Error>
             "the address range `{host}` needs metadata.version 4.4-IV1 or later; raise it with kafka-features upgrade"
         )));
     }
+
     let fault = if name.is_empty() {
         "the resource name is empty; the literal name `*` matches all resources".to_owned()
     } else if acl.resource_type == ResourceType::Cluster && name != CLUSTER_NAME {
@@ -149,6 +152,7 @@ impl Decide for DeleteAclsRequest {
                 .or_default()
                 .extend(entry.to_acl().map(|acl| (acl, &**entry)));
         }
+
         let mut deleted = BTreeSet::new();
         let mut matches = 0;
         let mut filter_results = Vec::new();
@@ -164,6 +168,7 @@ impl Decide for DeleteAclsRequest {
                     "one request can delete at most {MAX_RECORDS_PER_REQUEST} ACLs; use narrower filters"
                 )));
             }
+
             let (error_code, error_message) = code_and_message(&outcome);
             filter_results.push(DeleteAclsFilterResult {
                 error_code,
@@ -171,6 +176,7 @@ impl Decide for DeleteAclsRequest {
                 matching_acls,
             });
         }
+
         let records = deleted
             .into_iter()
             .map(|id| RemoveAccessControlEntryRecord { id }.into())

@@ -39,6 +39,7 @@ impl Decide for BrokerRegistrationRequest {
             };
             (feature.name.clone(), range)
         };
+
         let registration = RegisterBroker {
             id: NodeId(self.broker_id),
             cluster_id: self.cluster_id.clone(),
@@ -49,6 +50,7 @@ impl Decide for BrokerRegistrationRequest {
             directories: self.log_dirs.iter().copied().map(DirectoryId).collect(),
             previous_epoch: BrokerEpoch(self.previous_broker_epoch),
         };
+
         let id = registration.id;
         let now = moment.now;
         let is_alive = |broker: &Arc<BrokerRegistration>| {
@@ -62,6 +64,7 @@ impl Decide for BrokerRegistrationRequest {
             session_is_valid,
         )?;
         moment.sessions.renew(id, decision.reply.epoch, now);
+
         let reply = BrokerRegistrationResponse {
             broker_epoch: decision.reply.epoch.0,
             ..Default::default()
@@ -103,6 +106,7 @@ impl Decide for BrokerHeartbeatRequest {
             want_fence: self.want_fence,
             want_shutdown: self.want_shut_down,
         };
+
         let Decision { mut records, reply } =
             moment.sessions.heartbeat(image, &beat, moment.now)?;
         if !self.offline_log_dirs.is_empty() {
@@ -116,6 +120,7 @@ impl Decide for BrokerHeartbeatRequest {
             after.apply_all(&records)?;
             records.extend(fail_directories(&after, beat.broker, beat.epoch, &offline)?.records);
         }
+
         let reply = BrokerHeartbeatResponse {
             is_caught_up: reply.is_caught_up,
             is_fenced: reply.is_fenced,
@@ -178,6 +183,7 @@ impl Decide for ControllerRegistrationRequest {
             };
             (feature.name.clone(), range)
         };
+
         let registration = ControllerRegistration {
             id: NodeId(self.controller_id),
             incarnation_id: self.incarnation_id,

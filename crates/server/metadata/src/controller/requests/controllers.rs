@@ -24,6 +24,7 @@ impl Decide for UnregisterControllerRequest {
                 "controller {id} leads the quorum; remove it from the voters and stop it first"
             )));
         }
+
         let level = image.feature_level(feature::METADATA_VERSION);
         if level < feature::CONTROLLER_UNREGISTRATION_LEVEL {
             return Err(Error::UnsupportedVersion(format!(
@@ -32,6 +33,7 @@ impl Decide for UnregisterControllerRequest {
                 feature::CONTROLLER_UNREGISTRATION_LEVEL
             )));
         }
+
         if image.controllers().all(|controller| controller.id != id) {
             let message = format!("controller {id} is not registered");
             return Ok(Decision::reply(self.refuse(
@@ -40,6 +42,7 @@ impl Decide for UnregisterControllerRequest {
                 &message,
             )));
         }
+
         let records = vec![
             UnregisterControllerRecord {
                 controller_id: id.0,

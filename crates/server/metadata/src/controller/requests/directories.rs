@@ -26,6 +26,7 @@ impl Decide for AssignReplicasToDirsRequest {
                 }));
             }
         }
+
         let broker = NodeId(self.broker_id);
         let epoch = BrokerEpoch(self.broker_epoch);
         let Decision {
@@ -41,6 +42,7 @@ impl Decide for AssignReplicasToDirsRequest {
                     .map_or_else(|error| error.code(), |()| ErrorCode::NONE)
                     .0,
             });
+
         let mut directories = Vec::with_capacity(self.directories.len());
         for directory in &self.directories {
             let mut topics = Vec::with_capacity(directory.topics.len());
@@ -56,6 +58,7 @@ impl Decide for AssignReplicasToDirsRequest {
                 topics,
             });
         }
+
         let reply = AssignReplicasToDirsResponse {
             directories,
             ..Default::default()

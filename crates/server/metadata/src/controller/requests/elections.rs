@@ -31,6 +31,7 @@ impl Decide for ElectLeadersRequest {
                 })
                 .collect()
         });
+
         let decision = elect_leaders(image, election, partitions.as_deref());
         let mut results: Vec<ReplicaElectionResult> = Vec::new();
         for elected in decision.reply {
@@ -40,6 +41,7 @@ impl Decide for ElectLeadersRequest {
                 error_code,
                 error_message,
             };
+
             match results
                 .last_mut()
                 .filter(|last| last.topic == elected.topic)
@@ -53,6 +55,7 @@ impl Decide for ElectLeadersRequest {
                 }
             }
         }
+
         let reply = ElectLeadersResponse {
             replica_election_results: results,
             ..Default::default()

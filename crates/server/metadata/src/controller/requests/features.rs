@@ -27,6 +27,7 @@ impl Decide for UpdateFeaturesRequest {
             .map(|update| feature_update(update, version))
             .collect();
         let mut updates = updates?;
+
         if let Some(quorum) = moment.settings.quorum() {
             updates.retain(|update| {
                 *update.name != *feature::KRAFT_VERSION || update.level != quorum.kraft_version.min
@@ -35,6 +36,7 @@ impl Decide for UpdateFeaturesRequest {
                 .iter()
                 .try_for_each(|update| check_quorum(image, quorum, update))?;
         }
+
         let is_raised = |update: &&FeatureUpdate| {
             feature::OF_COORDINATORS.contains(&&*update.name)
                 && update.level > image.feature_level(&update.name)
@@ -46,6 +48,7 @@ impl Decide for UpdateFeaturesRequest {
                 "broker {id} does not support level {level} of feature `{name}`; upgrade or unregister it first"
             )));
         }
+
         let supported = |feature: &str| moment.settings.supported_levels(feature);
         let decision = update_features(image, &updates, &supported, self.validate_only)?;
         let result = |update: &FeatureUpdateKey| UpdatableFeatureResult {
@@ -99,9 +102,11 @@ fn check_quorum(
             ));
         }
     }
+
     if *level <= image.feature_level(name) {
         return Ok(());
     }
+
     // The leader's own levels are checked with the update, and its registration may be that of an earlier release.
     let others = image
         .controllers()
@@ -155,6 +160,7 @@ mod tests {
             features,
         };
         image.apply(&old.to_record().into()).unwrap();
+
         let check = |members: &[i32], level| {
             let members = members.iter().copied().map(NodeId).collect();
             let quorum = QuorumMembers::new(NodeId(1), members, VersionRange { min: 1, max: 1 });
@@ -172,6 +178,7 @@ mod tests {
                 .contains("controller 2 does not support level 33")
         );
         assert_eq!(check(&[1, 3], 33), Ok(()), "it was removed");
+
         let quorum = QuorumMembers::new(
             NodeId(1),
             vec![NodeId(1), NodeId(2)],

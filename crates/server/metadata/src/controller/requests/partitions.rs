@@ -28,6 +28,7 @@ impl Decide for AlterPartitionRequest {
                 requests.push(request(TopicId(topic.topic_id), partition, moment.version)?);
             }
         }
+
         let broker = NodeId(self.broker_id);
         let epoch = BrokerEpoch(self.broker_epoch);
         let Decision {
@@ -43,6 +44,7 @@ impl Decide for AlterPartitionRequest {
                 .map(outcome)
                 .collect(),
         });
+
         let reply = AlterPartitionResponse {
             topics: topics.collect(),
             ..Default::default()

@@ -45,6 +45,7 @@ impl Decide for AlterClientQuotasRequest {
             let (code, message) = code_and_message(&outcome.map_err(Error::InvalidRequest));
             entries.push(result(entry, code, message));
         }
+
         if self.validate_only {
             records.clear();
         }
@@ -103,6 +104,7 @@ fn alter(
     if let Some(key) = repeated(operations.iter().map(|operation| &operation.key)).first() {
         return Err(format!("the quota `{key}` is named more than once"));
     }
+
     let mut records = Vec::new();
     for OpData { key, value, remove } in operations {
         let wanted = if *remove {
@@ -118,6 +120,7 @@ fn alter(
         {
             continue;
         }
+
         let parts = entity.parts().iter().cloned();
         let entity = parts.map(
             |(entity_type, entity_name)| client_quota_record::EntityData {
@@ -145,6 +148,7 @@ fn keys_of(image: &MetadataImage, entity: &QuotaEntity) -> Result<&'static [Key]
     if let Some((entity_type, _)) = parts.iter().find(|(_, name)| name.as_deref() == Some("")) {
         return Err(format!("the name of the entity `{entity_type}` is empty"));
     }
+
     let types: Vec<&str> = parts
         .iter()
         .map(|(entity_type, _)| entity_type.as_str())
@@ -173,6 +177,7 @@ fn validate(keys: &[Key], key: &str, value: f64) -> Result<f64, String> {
             names.join(", ")
         ));
     };
+
     match maximum {
         _ if value.is_nan() || value <= 0.0 => {
             Err(format!("`{key}` must be greater than 0, but is {value}"))

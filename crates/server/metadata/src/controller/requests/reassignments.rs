@@ -31,6 +31,7 @@ impl Decide for AlterPartitionReassignmentsRequest {
                 replicas: partition.replicas.as_deref().map(nodes),
             }));
         }
+
         let decision = alter_reassignments(image, &requests, self.allow_replication_factor_change);
         let mut results = requests
             .iter()
@@ -43,6 +44,7 @@ impl Decide for AlterPartitionReassignmentsRequest {
                     error_message,
                 }
             });
+
         let responses = self.topics.iter().map(|topic| ReassignableTopicResponse {
             name: topic.name.clone(),
             partitions: results.by_ref().take(topic.partitions.len()).collect(),

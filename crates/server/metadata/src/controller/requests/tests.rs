@@ -129,6 +129,7 @@ fn decide_at<R: Decide>(
         now,
         sessions,
     };
+
     match request.decide(image, &mut moment) {
         Ok(decision) => commit(image, decision),
         Err(error) => request.refuse(version, error.code(), &error.to_string()),
@@ -265,12 +266,14 @@ fn check_deletion(
         request,
         version,
     );
+
     let codes: Vec<_> = response
         .responses
         .iter()
         .map(|topic| ErrorCode(topic.error_code))
         .collect();
     assert_eq!(codes, expected);
+
     let deleted = expected
         .iter()
         .filter(|code| **code == ErrorCode::NONE)
@@ -323,6 +326,7 @@ fn topics_are_deleted_by_name_and_by_id() {
         &newest(vec![by_id(Uuid::from_u128(7))]),
         &[ErrorCode::UNKNOWN_TOPIC_ID],
     );
+
     let old = DeleteTopicsRequest {
         topic_names: ["a", "c"].map(Text::from).to_vec(),
         topics: vec![by_name("b")],
@@ -465,6 +469,7 @@ fn features_are_answered_by_version() {
         feature_updates: vec![update],
         ..Default::default()
     };
+
     for (version, results) in [(0, 1), (1, 1), (2, 0)] {
         let mut image = cluster(&[1]);
         let response = decide(&mut image, &SETTINGS, &request(update(1, 1)), version);
@@ -478,6 +483,7 @@ fn features_are_answered_by_version() {
             1
         );
     }
+
     let unknown = ask(&mut cluster(&[1]), &request(update(1, 9)));
     assert_eq!(ErrorCode(unknown.error_code), ErrorCode::INVALID_REQUEST);
 }
@@ -686,6 +692,7 @@ fn no_second_process_becomes_a_broker_that_is_alive() {
             features: vec![range(crate::feature::METADATA_VERSION, 99)],
             ..Default::default()
         };
+
         let now = now + Duration::from_secs(after);
         let response = decide_at(&mut image, &SETTINGS, &request, 4, now, &mut sessions);
         ErrorCode(response.error_code)

@@ -108,6 +108,7 @@ impl Decide for CreateDelegationTokenRequest {
                     name,
                 ),
             };
+
             let has_valid_owner = !owner_type.is_empty() && !owner_type.contains(':');
             if !has_valid_owner
                 || self
@@ -117,6 +118,7 @@ impl Decide for CreateDelegationTokenRequest {
             {
                 return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
             }
+
             let renewers = self
                 .renewers
                 .iter()
@@ -130,6 +132,7 @@ impl Decide for CreateDelegationTokenRequest {
             {
                 return Err(ErrorCode::POLICY_VIOLATION);
             }
+
             let max_timestamp_ms = context
                 .now_ms
                 .saturating_add(period(self.max_lifetime_ms, context.max_lifetime_ms));
@@ -143,6 +146,7 @@ impl Decide for CreateDelegationTokenRequest {
                 expiration_timestamp_ms: max_timestamp_ms
                     .min(context.now_ms.saturating_add(context.renew_period_ms)),
             };
+
             let (requester_type, requester_name) = if moment.version >= REQUESTER_FROM_VERSION {
                 (requester_type, requester_name)
             } else {

@@ -70,6 +70,7 @@ impl Decide for CreateTopicsRequest {
         topics
             .iter_mut()
             .for_each(|topic| settings.complete_topic(topic, brokers));
+
         let options = CreateOptions {
             defaults: settings.topic_defaults(),
             schema: settings,
@@ -77,6 +78,7 @@ impl Decide for CreateTopicsRequest {
             ids: &mut *moment.ids,
             validate_only: self.validate_only,
         };
+
         let decision = create_topics(image, &topics, options);
         let mut created = decision.reply.into_iter();
         let mut outcome = |topic: &CreatableTopic| match is_allowed(&topic) {
@@ -86,6 +88,7 @@ impl Decide for CreateTopicsRequest {
             ))),
         };
         let mut results = Vec::with_capacity(self.topics.len());
+
         // A name that stands twice is refused, with one answer.
         let mut answered = HashSet::new();
         for topic in &self.topics {
@@ -94,6 +97,7 @@ impl Decide for CreateTopicsRequest {
                 results.push(created_topic(settings, &topic.name, outcome));
             }
         }
+
         let reply = CreateTopicsResponse {
             topics: results,
             ..Default::default()
@@ -173,6 +177,7 @@ impl Decide for DeleteTopicsRequest {
                 _ => Err(ErrorCode::INVALID_REQUEST),
             }
         };
+
         let mut references = Vec::with_capacity(wanted.len());
         let read: Vec<Result<(), ErrorCode>> = wanted
             .iter()
@@ -191,6 +196,7 @@ impl Decide for DeleteTopicsRequest {
                 Err(error) => refused_deletion(topic, error.code(), &error.to_string()),
             },
         };
+
         let responses = wanted.iter().zip(read).map(response).collect();
         let reply = DeleteTopicsResponse {
             responses,
@@ -271,6 +277,7 @@ impl Decide for CreatePartitionsRequest {
                 error_message,
             }
         };
+
         let results = self.topics.iter().zip(decision.reply).map(result).collect();
         let reply = CreatePartitionsResponse {
             results,

@@ -39,6 +39,7 @@ impl Decide for AlterUserScramCredentialsRequest {
             .iter()
             .map(|upsertion| (&upsertion.name, upsert(upsertion)));
         let mut by_user = BTreeMap::<&Text, Result<Record, Refusal>>::new();
+
         for (user, outcome) in deletions.chain(upsertions) {
             match by_user.get_mut(user) {
                 None => drop(by_user.insert(user, outcome)),
@@ -50,6 +51,7 @@ impl Decide for AlterUserScramCredentialsRequest {
                 Some(Err(_)) => {}
             }
         }
+
         let mut records = Vec::new();
         let answer = |(user, outcome): (&Text, Result<Record, Refusal>)| match outcome {
             Ok(record) => {
@@ -58,6 +60,7 @@ impl Decide for AlterUserScramCredentialsRequest {
             }
             Err((code, message)) => result(user, code, Some(message.into())),
         };
+
         let results = by_user.into_iter().map(answer).collect();
         Ok(Decision {
             records,
@@ -120,6 +123,7 @@ fn upsert(upsertion: &ScramCredentialUpsertion) -> Result<Record, Refusal> {
         salt,
         salted_password,
     } = upsertion;
+
     let hash = match validate(name, *mechanism)? {
         ScramMechanism::Sha256 => Hash::Sha256,
         ScramMechanism::Sha512 => Hash::Sha512,
@@ -127,18 +131,21 @@ fn upsert(upsertion: &ScramCredentialUpsertion) -> Result<Record, Refusal> {
     let count = u32::try_from(*iterations)
         .ok()
         .filter(|count| (MIN_ITERATIONS..=MAX_ITERATIONS).contains(count));
+
     let Some(count) = count.and_then(NonZeroU32::new) else {
         let message = format!(
             "{iterations} iterations are not allowed; use {MIN_ITERATIONS} to {MAX_ITERATIONS}"
         );
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     };
+
     if salted_password.is_empty() {
         return Err((
             ErrorCode::UNACCEPTABLE_CREDENTIAL,
             "the salted password is empty".to_owned(),
         ));
     }
+
     let credential = Credential::of_salted(hash, salted_password, Vec::new(), count);
     let record = UserScramCredentialRecord {
         name: name.clone(),

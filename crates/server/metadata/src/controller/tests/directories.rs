@@ -126,6 +126,7 @@ fn a_lost_replica_is_in_sync_again_when_it_has_a_directory() {
         (get(&image, 0).leader, &get(&image, 0).isr[..]),
         (Some(NodeId(2)), &[NodeId(2)][..])
     );
+
     let rejoin = |image: &MetadataImage| {
         let current = get(image, 0);
         let request = AlterPartition {

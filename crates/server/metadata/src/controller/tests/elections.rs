@@ -45,6 +45,7 @@ fn a_leader_that_was_away_leads_again_when_it_is_in_sync() {
         Decision::reply(0),
         "it is not in sync"
     );
+
     let rejoin = request(&image, &[2, 1]);
     let decision = alter_partition(&image, NodeId(2), broker(2).epoch, &[rejoin]).unwrap();
     commit(&mut image, decision).clear();
@@ -71,6 +72,7 @@ fn check_unclean(
     };
     let mut image = cluster(&[1, 2]).with_election_defaults(defaults);
     create(&mut image, &[assigned("t", &[(0, &[1, 2])])]);
+
     for (resource, value) in [
         (ConfigResource::CLUSTER, cluster_value),
         (ConfigResource::topic("t"), own),
@@ -81,6 +83,7 @@ fn check_unclean(
                 .unwrap();
         }
     }
+
     fence(&mut image, 2);
     fence(&mut image, 1);
     unfence(&mut image, 2);
@@ -89,6 +92,7 @@ fn check_unclean(
         expected.then_some(2),
         "{default} {cluster_value:?} {own:?}"
     );
+
     let recovers = partition(&image).leader_recovery_state == LeaderRecoveryState::Recovering;
     assert_eq!(recovers, expected);
 }
@@ -111,6 +115,7 @@ fn a_topic_may_allow_it_later() {
             "true",
         ))
         .unwrap();
+
     let decision = hold_elections(&image, ElectionType::Unclean);
     assert_eq!(commit(&mut image, decision), 1);
     assert_eq!(leader(&image), Some(2));
@@ -134,6 +139,7 @@ fn one_request_elects_leaders_of_both_kinds() {
     create(&mut image, &[assigned("t", &[(0, &[1, 2])])]);
     fence(&mut image, 2);
     fence(&mut image, 1);
+
     let names = [(Text::from("t"), 0)];
     let elect = |image: &mut MetadataImage, election| {
         let decision = elect_leaders(image, election, Some(&names));
@@ -232,6 +238,7 @@ fn a_topic_cannot_need_more_replicas_than_it_has() {
     fence(&mut image, 2);
     assert_eq!(partition(&image).eligible_leader_replicas, [NodeId(2)]);
     unfence(&mut image, 2);
+
     let decision = alter(&image, request(&image, &[1, 2]));
     commit(&mut image, decision).clear();
     assert_eq!(
@@ -253,6 +260,7 @@ fn eligible_replicas_are_judged_by_one_minimum() {
     image
         .apply(&config(&ConfigResource::broker(NodeId(1)), minimum, "3"))
         .unwrap();
+
     let supported = |_: &str| Some(VersionRange { min: 0, max: 1 });
     let turn = |image: &mut MetadataImage, level, upgrade_type| {
         let name = Text::from(feature::ELIGIBLE_LEADER_REPLICAS_VERSION);
@@ -265,6 +273,7 @@ fn eligible_replicas_are_judged_by_one_minimum() {
         commit(image, decision);
     };
     turn(&mut image, 1, UpgradeType::Upgrade);
+
     let value =
         |resource: &ConfigResource| image.config_value(resource, minimum).map(|value| &**value);
     assert_eq!(

@@ -83,6 +83,7 @@ fn check(image: &MetadataImage, lists: [&[i32]; 4], leader: i32) {
         (found, now.leader),
         (lists.map(<[i32]>::to_vec), Some(NodeId(leader)))
     );
+
     for (id, directory) in now.replicas.iter().zip(&now.directories) {
         assert_eq!(
             *directory,
@@ -220,6 +221,7 @@ fn cancelling_loses_records_only_where_that_is_allowed() {
             enable_elr(&mut image);
             set(&mut image, MIN_IN_SYNC_REPLICAS, "1");
         }
+
         start(&mut image, &[3, 4]);
         assert!(in_sync(&mut image, &[1, 2, 3]));
         [1, 2].into_iter().for_each(|id| fence(&mut image, id));
@@ -256,6 +258,7 @@ fn another_target_may_come_on_the_way() {
     );
     assert!(!in_sync(&mut image, &[1, 2, 4, 3, 5]));
     check(&image, [&[3, 5], &[], &[], &[3, 5]], 3);
+
     // A replica that never came does not count as one that was there.
     let mut image = on(&[1]);
     start(&mut image, &[1, 2]);
@@ -289,6 +292,7 @@ fn what_cannot_be_is_refused() {
             ..to(&[1])
         }
     };
+
     for (request, expected) in [
         (to(&[]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (to(&[1, 1]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
@@ -305,6 +309,7 @@ fn what_cannot_be_is_refused() {
         assert_eq!(ask(&mut image, request.clone()), expected, "{request:?}");
         assert_eq!(image, before);
     }
+
     let image = on(&[1, 2]);
     let decision = alter_reassignments(&image, &[to(&[3]), other("t", 7), cancel()], true);
     let codes: Vec<_> = decision

@@ -20,6 +20,7 @@ impl Controller {
                 Some("true"),
             )],
         );
+
         let mut sessions = Sessions::new(Duration::from_secs(9));
         sessions.restart(&image, start);
         Self {

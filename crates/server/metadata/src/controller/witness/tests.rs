@@ -37,6 +37,7 @@ fn check(voters: i32, faults: &[Fault], expected: &[(i32, u64)]) {
                 Cut(a, b, time) => (*a, *b) == (from, to) && time.contains(&ms),
             })
         };
+
         for from in (1..=6).filter(|id| arrives(*id, *id)) {
             nodes
                 .get_mut(&from)
@@ -47,6 +48,7 @@ fn check(voters: i32, faults: &[Fault], expected: &[(i32, u64)]) {
                 nodes.get_mut(&to).unwrap().receive(sent.clone(), now);
             }
         }
+
         for node in nodes[&1].confirmed(now) {
             confirmed.entry(node.id.0).or_insert(ms);
         }
@@ -132,6 +134,7 @@ fn a_suspicion_begins_at_the_longer_timeout_and_is_forgotten() {
             keepalive(3, Duration::from_millis(timeout_ms), BTreeSet::new()),
             start,
         );
+
         for ms in (0..20_000).step_by(100) {
             let now = start + Duration::from_millis(ms);
             witness.receive(keepalive(2, TIMEOUT, BTreeSet::new()), now);

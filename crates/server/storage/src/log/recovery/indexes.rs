@@ -37,6 +37,7 @@ impl Recovery<'_> {
             }
             return Ok(None);
         }
+
         offsets.retain(|entry| entry.relative_offset < limit);
         times.retain(|entry| entry.relative_offset < limit);
         if let Some(beyond) = offsets.last().filter(|last| last.position >= size) {
@@ -45,6 +46,7 @@ impl Recovery<'_> {
             report(&self.files.path(base, suffix::LOG), u64::from(size), what);
             offsets.retain(|entry| entry.position < size);
         }
+
         // If the offset of the last indexed batch has changed, its neighbours tell it: the check begins before it.
         if let [.., before, last] = offsets[..]
             && !self.ends_as_indexed(base, last)?
@@ -53,14 +55,17 @@ impl Recovery<'_> {
             self.note_indexed(base, last.relative_offset);
             offsets.pop();
         }
+
         let Some(last) = offsets.last().copied() else {
             return Ok(None);
         };
+
         // Where the log cannot be read, the entry is all that tells of what was there.
         let Some(header) = self.header_at(base, last.position)? else {
             self.note_indexed(base, last.relative_offset);
             return Ok(None);
         };
+
         if !(base..=base.plus(i64::from(last.relative_offset))).contains(&header.base_offset) {
             self.report_index(
                 base,
@@ -69,6 +74,7 @@ impl Recovery<'_> {
             );
             return Ok(None);
         }
+
         times.retain(|entry| entry.relative_offset < relative(base, header.base_offset));
         let indexes = Indexes {
             largest: times.last().copied(),
@@ -76,6 +82,7 @@ impl Recovery<'_> {
             times,
             unindexed_bytes: 0,
         };
+
         if !self.knows_time(base, &indexes)? {
             self.report_index(
                 base,
@@ -84,6 +91,7 @@ impl Recovery<'_> {
             );
             return Ok(None);
         }
+
         active.first_timestamp = self.header_at(base, 0)?.map(|header| header.max_timestamp);
         active.written = WrittenEntries {
             offsets: indexes.offsets.len(),
@@ -212,6 +220,7 @@ impl TxnIndexCheck<'_> {
         let entries = txn_index::decode(&bytes, base);
         let kept = entries.partition_point(|entry| entry.last_offset < self.trusted);
         let length = kept * txn_index::ENTRY;
+
         // Entries are written ahead of their markers, so that behind the last trusted one there may be anything.
         let is_malformed = kept == entries.len() && length < bytes.len();
         let trust = match self.manifest.and_then(|manifest| manifest.segment(base)) {
@@ -226,6 +235,7 @@ impl TxnIndexCheck<'_> {
             }
             None => (!is_malformed && !self.has_lost_indexes(base)).then_some(Trust::Adopted),
         };
+
         if trust.is_none() && (self.stop.clean || self.stop.killed) {
             report(
                 &self.files.path(base, suffix::TXN_INDEX),
@@ -233,6 +243,7 @@ impl TxnIndexCheck<'_> {
                 txn_index::MADE_ANEW,
             );
         }
+
         let digest = IndexDigest::of(&bytes[..length], trust.unwrap_or(Trust::Outdated));
         if trust.is_some() && length < bytes.len() {
             self.files.trim_txn_index(base, digest.length())?;

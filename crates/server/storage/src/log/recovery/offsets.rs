@@ -60,11 +60,13 @@ impl Recovery<'_> {
         let Some(batch) = whole_batch(file, end.valid, size).map_err(failed)? else {
             return Ok(false);
         };
+
         if batch.magic != MAGIC && self.renumbered < MAX_CORRECTIONS {
             self.files.write_magic(file, base, end.valid)?;
             self.renumbered += 1;
             return Ok(true);
         }
+
         let behind = whole_batch(file, end.valid + batch.size_in_file(), size).map_err(failed)?;
         let verdict = judge(Contradiction {
             before: latest.before,

@@ -34,6 +34,7 @@ impl Recovery<'_> {
         if !self.stop.is_damage(place) {
             return Ok(None);
         }
+
         files.directory.last_run.doubt();
         files.note_damage(
             &corrupt(
@@ -44,6 +45,7 @@ impl Recovery<'_> {
             ),
             0,
         )?;
+
         if resume == size && is_last_segment {
             self.given_out = self.given_out.max(claimed_end(file, end).map_err(failed)?);
         }
@@ -71,6 +73,7 @@ fn examine(
         claimed.max(MIN_LOOK).min(resume - end.valid) as usize,
         u64::from(end.valid),
     )?;
+
     let body = bytes.get(HEADER_LEN..).unwrap_or_default();
     // No checksum covers the length.
     let has_wrong_length = header.is_some_and(|header| header.compute_crc(body) == header.crc);

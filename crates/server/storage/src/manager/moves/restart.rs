@@ -15,6 +15,7 @@ impl LogManager {
         if self.online().count() < self.slots.len() {
             return;
         }
+
         for directory in self.slots.iter().map(|slot| &*slot.directory) {
             for folder in future_folders(directory) {
                 let Some(partition) = complete_copy_of(directory, &folder) else {
@@ -27,6 +28,7 @@ impl LogManager {
                 {
                     continue;
                 }
+
                 let fs = &*directory.fs;
                 // The copy was never closed, even if the directory was.
                 let promoted =
@@ -38,6 +40,7 @@ impl LogManager {
                         })
                         .and_then(|to| fs.rename(&folder, &to))
                         .and_then(|()| fs.sync_folder(&directory.path));
+
                 match promoted {
                     Ok(()) => {
                         tracing::info!(%partition, "the move to another log directory is finished after the restart");
@@ -61,6 +64,7 @@ impl LogManager {
                     );
                     continue;
                 };
+
                 let partition = log.partition().clone();
                 let is_wanted = log
                     .topic_id()

@@ -26,6 +26,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(
             plan.remove("queryPlan");
         }
     }
+
     let mut plan = Value::Object(plan);
     upgrade(&mut plan);
     Plan::deserialize(plan).map(Some).map_err(de::Error::custom)
@@ -40,12 +41,14 @@ fn upgrade(value: &mut Value) {
             .entry("valueFeatures")
             .or_insert_with(|| options.iter().map(feature).collect());
     }
+
     if let Some(expression) = object
         .get_mut("keyExpression")
         .filter(|expression| expression.is_string())
     {
         *expression = json!([expression.take()]);
     }
+
     match object
         .get("@type")
         .and_then(Value::as_str)
@@ -72,6 +75,7 @@ fn upgrade_window(step: &mut Object) {
     else {
         return;
     };
+
     let parts = [
         ("size", "SIZE "),
         ("gap", ""),
@@ -79,6 +83,7 @@ fn upgrade_window(step: &mut Object) {
         ("retention", "RETENTION "),
         ("gracePeriod", "GRACE PERIOD "),
     ];
+
     let part = |(field, words): &(&str, &str)| {
         let span = window.get(field)?;
         Some(format!(
@@ -87,6 +92,7 @@ fn upgrade_window(step: &mut Object) {
             span["timeUnit"].as_str()?
         ))
     };
+
     let parts: Vec<String> = parts.iter().filter_map(part).collect();
     let is_final = window["emitStrategy"] == "FINAL";
     *window = format!(
@@ -95,6 +101,7 @@ fn upgrade_window(step: &mut Object) {
         parts.join(" , ")
     )
     .into();
+
     if is_final {
         let fields = [
             ("@type", json!("tableSuppressV1")),
@@ -118,11 +125,13 @@ fn select_keys(step: &mut Object) {
     let Some(source) = step.get_mut("source") else {
         return;
     };
+
     let mut inputs = std::iter::successors(Some(&*source), |step| step.get("source"));
     let schema = inputs.find_map(|step| Schema::deserialize(step.get("sourceSchema")?).ok());
     if schema.is_none_or(|schema| schema.key().count() == selected.len()) {
         return;
     }
+
     let mut keys: Vec<String> = selected
         .iter()
         .filter_map(Value::as_str)
@@ -131,6 +140,7 @@ fn select_keys(step: &mut Object) {
     if keys.is_empty() {
         keys.push("NULL".to_owned());
     }
+
     let properties = json!({ "queryContext": "SelectedKeys" });
     *source = json!({
         "@type": "streamSelectKeyV2", "properties": properties, "source": source.take(), "keyExpression": keys,

@@ -39,12 +39,14 @@ fn partial_keys<'a>(condition: &'a Expression, table: &Source) -> Result<Vec<Par
                 .map(|(at, _)| (at == index).then_some(value))
                 .collect()
         };
+
         let is_constant = |value: &Expression| !value.has_column();
         values
             .iter()
             .all(is_constant)
             .then(|| values.iter().map(key).collect())
     };
+
     let keys = match condition {
         Expression::Comparison {
             operator: Comparison::Equal,
@@ -69,10 +71,12 @@ fn partial_keys<'a>(condition: &'a Expression, table: &Source) -> Result<Vec<Par
                     "One DELETE can name at most {MAX_KEYS} keys."
                 )));
             }
+
             if *or {
                 left.extend(right);
                 return Ok(left);
             }
+
             left.iter()
                 .flat_map(|left| right.iter().map(move |right| both(left, right)))
                 .collect()

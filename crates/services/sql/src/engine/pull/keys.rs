@@ -117,6 +117,7 @@ impl KeyFilter {
                     ..Bounds::default()
                 }],
             };
+
             for before in std::mem::take(&mut all) {
                 all.extend(
                     choices
@@ -125,6 +126,7 @@ impl KeyFilter {
                 );
             }
         }
+
         Self {
             alternatives: source.schema.key().next().map(|_| all),
             ..Self::new(None, source)
@@ -161,6 +163,7 @@ impl KeyFilter {
                 },
             }
         }
+
         if self.alternatives.is_none() {
             return vec![KeySpan::ALL];
         }
@@ -210,6 +213,7 @@ fn text_range(bounds: &Bounds) -> KeySpan {
             to: Some(to),
         };
     }
+
     let bytes = |bound: &Option<Value>| match bound {
         // From here on, UTF-8 and Java's UTF-16 have different orders.
         Some(Value::String(text)) if text.chars().all(|letter| letter < '\u{E000}') => {
@@ -250,6 +254,7 @@ fn alternatives(condition: &Expression, keys: &[&Column]) -> Option<Vec<Alternat
         alternative
     };
     let any = Bounds::default;
+
     match condition {
         Expression::Logical {
             or: true,
@@ -417,6 +422,7 @@ mod tests {
                 )
             }
         };
+
         let spans = filter.spans(&|key| Some(codec.write(Some(key)).ok()??.into()));
         assert_eq!(
             spans.iter().map(show).collect::<Vec<_>>(),

@@ -47,6 +47,7 @@ fn every_obeyed_setting_is_read() {
         .iter()
         .any(|start| name.starts_with(start))
     };
+
     // The command reads these, and gives the statements and the socket to the server.
     let is_of_command =
         |name: &&str| ["ksql.queries.file", "mainstem.postgres.listeners"].contains(name);
@@ -87,6 +88,7 @@ fn the_manual_has_every_setting() {
         };
         format!("| `{name}` | {default} | {origin} | {about} |\n")
     };
+
     let table: String = DEFINITIONS.iter().map(row).collect();
     assert!(
         page.contains(&table),
@@ -220,6 +222,7 @@ fn a_session_cannot_change_the_server() {
             "{error}"
         );
     }
+
     assert!(
         check_setting("no.such.setting", "1")
             .unwrap_err()

@@ -132,6 +132,7 @@ impl Control {
         if self.is_canceled.swap(false, Relaxed) {
             return canceled("user request");
         }
+
         let now = Instant::now();
         let mut timers = self.timers.lock();
         if timers
@@ -141,6 +142,7 @@ impl Control {
             return canceled("statement timeout")
                 .map_err(|error| error.with_hint("The setting is statement_timeout."));
         }
+
         if now - timers.last_probe >= PROBE_INTERVAL {
             timers.last_probe = now;
             if (self.has_client_left)() {

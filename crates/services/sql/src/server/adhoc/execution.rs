@@ -65,6 +65,7 @@ impl Execution {
         control
             .wait(ready)?
             .map_err(|failure| error_of(&server, &failure))?;
+
         let (resolved, admission, read_bytes, memory) = Default::default();
         Ok(Self {
             engine: server.engine(),
@@ -159,6 +160,7 @@ impl Execution {
                 .or_else(|| tables.values().find(|it| it.source.name == name))
                 .cloned()
         };
+
         let mut found = find(&self.engine);
         if found.is_none() {
             self.wait(pin!(
@@ -167,6 +169,7 @@ impl Execution {
             ))?;
             found = find(&self.server.engine());
         }
+
         match found {
             Some(table) => {
                 Ok((!self.has(&table.rights(Describe))?.contains(&false)).then_some(table))
@@ -185,6 +188,7 @@ impl Execution {
         server
             .require(tables.iter().flat_map(|table| table.rights(Read)).collect())
             .await?;
+
         let permits = server.admit(Activity::PullQuery).await?;
         for source in tables
             .iter()
@@ -197,6 +201,7 @@ impl Execution {
                 ends.insert(source.topic.clone(), found);
             }
         }
+
         Ok(Admission {
             ends,
             rights: RightsWatch::start(server),
@@ -247,6 +252,7 @@ impl Database for Execution {
                 topics,
                 ..
             } = &**found;
+
             let [may_describe, may_read, may_write] = [(); 3].map(|()| {
                 granted
                     .by_ref()
@@ -255,6 +261,7 @@ impl Database for Execution {
                     .count()
                     == 0
             });
+
             let (noun, unlisted) = match (origin, source.kind) {
                 (Origin::View, _) => ("View", 0),
                 (_, SourceKind::Stream) => ("Stream", 0),

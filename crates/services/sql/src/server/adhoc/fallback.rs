@@ -94,6 +94,7 @@ impl Server {
                     format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
                 )
             })?;
+
         let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let (started, start) = oneshot::channel();
         let watched = sender.downgrade();
@@ -146,6 +147,7 @@ impl HttpQuery {
         columns
             .iter()
             .for_each(|it| schema.push(&it.name, it.kind.to_sql(it.modifier), ColumnRole::Value));
+
         let (Ok(()), Some(cursor)) = (started.send(Ok(schema)), cursor) else {
             return;
         };
@@ -157,6 +159,7 @@ impl HttpQuery {
             .control
             .take_warning()
             .map(|it| json!({ "@type": "warning", "message": it.message() }));
+
         // It fails only if the client has left.
         let _ = warning
             .map(|it| Item::Line(it.to_string()))
@@ -175,6 +178,7 @@ impl HttpQuery {
         if let Purpose::Check(engine) = purpose {
             execution.engine = engine;
         }
+
         let user = self.server.user_name();
         let now_micros = self.server.now().saturating_mul(1000);
         let process_id = (random_seed() >> 33) as i32;
@@ -191,6 +195,7 @@ impl HttpQuery {
             control: Arc::clone(&self.control),
             socket: None,
         }));
+
         let context = Context::new(Arc::new(execution), state);
         let statement = context.prepare(text, &[])?;
         if !statement.parameters().is_empty() {
@@ -199,6 +204,7 @@ impl HttpQuery {
                 "only the PostgreSQL port has parameters",
             ));
         }
+
         let cursor = runs
             .then(|| context.execute(&statement, Vec::new()))
             .transpose()?;
@@ -218,12 +224,14 @@ impl HttpQuery {
                 is_tombstone: false,
             };
             let bytes = memory_of_row(&row);
+
             if bytes > self.server.0.adhoc.max_memory_bytes {
                 return Err(Error::new(
                     SqlState::OUT_OF_MEMORY,
                     format!("a row is larger than {}", super::MEMORY),
                 ));
             }
+
             if bytes > LARGE_ROW_BYTES {
                 drop(
                     self.control

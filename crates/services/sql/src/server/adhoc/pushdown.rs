@@ -103,6 +103,7 @@ fn range(conditions: &mut dyn Iterator<Item = &Condition>) -> RangeInclusive<i64
             value.as_int()
         }
     };
+
     let mut min = 0;
     let mut max = i64::MAX;
     for condition in conditions {

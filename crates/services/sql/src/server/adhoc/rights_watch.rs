@@ -55,6 +55,7 @@ impl DelayedTasks {
             spawned: OnceLock::new(),
         });
         let mut waiting = self.0.lock();
+
         if waiting.is_empty() {
             let waiting = Arc::clone(&self.0);
             let timer: BoxFuture<'static, ()> = Box::pin(async move {
@@ -67,6 +68,7 @@ impl DelayedTasks {
             });
             tokio::spawn(timer);
         }
+
         waiting.push(Arc::downgrade(&task));
         task
     }

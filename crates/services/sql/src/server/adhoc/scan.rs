@@ -99,6 +99,7 @@ impl RecordScan {
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
         }
+
         let columns = request.columns.clone();
         let batch = Batch::empty();
         Ok(Self {
@@ -145,6 +146,7 @@ impl RecordScan {
             control,
             ..
         } = &*self.execution;
+
         if let Some(failure) = self.registry_wait.failure() {
             control.check()?;
             return Err(Error::new(
@@ -152,12 +154,14 @@ impl RecordScan {
                 format!("the schema registry has failed: {failure}"),
             ));
         }
+
         let reason = || {
             format!(
                 "offset {offset} of {}-{partition}: {error}",
                 self.table.source.topic
             )
         };
+
         // A record that does not fit inferred columns is not a bad one.
         let may_be_good = self.table.origin == Origin::Topic
             && !session.properties.contains_key(FAILS_ON_BAD_RECORD);
@@ -168,6 +172,7 @@ impl RecordScan {
             )
             .with_hint(HOW_TO_SKIP));
         }
+
         server
             .0
             .adhoc
@@ -193,6 +198,7 @@ fn scanner(
     {
         return Ok(scanner.clone());
     }
+
     let formats = &table.source.formats;
     let has_schemas = [&formats.key_format, &formats.value_format]
         .iter()
@@ -206,6 +212,7 @@ fn scanner(
         .as_ref()
         .filter(|_| has_schemas)
         .map(|it| wait.around(it));
+
     let host = Host {
         now: Box::new(|| 0),
         log: Box::new(drop),
@@ -218,6 +225,7 @@ fn scanner(
     };
     let scanner = RowScanner::new(&table.source, &host, &is_wanted)
         .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+
     // A scanner that waits for the registry belongs to its statement.
     if !has_schemas {
         *table.scanner.lock() = Some((columns.to_vec(), scanner.clone()));
@@ -235,12 +243,14 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
         },
         source,
     ) = (execution, &table.source);
+
     if source.kind == SourceKind::Table {
         let keys = key_filter(table, &request.constraints);
         let caller = server.caller_for_peers();
         if !keys.is_lookup() {
             execution.require_setting("ksql.query.pull.table.scan.enabled")?;
         }
+
         let read = execution.wait(pin!(server.read_table(
             engine,
             (source, &keys),
@@ -258,6 +268,7 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
         }
         return Ok(Input::Table(read));
     }
+
     execution.require_setting("ksql.query.pull.stream.enabled")?;
     let cluster = &server.0.parts.cluster;
     let Some(client) = cluster.client() else {
@@ -265,6 +276,7 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
             cluster.read(vec![source.topic.clone()], StartAt::Beginning),
         ));
     };
+
     let ends = execution.ends(&source.topic);
     let bounds = StreamBounds::new(table, &request.constraints);
     execution.wait(pin!(async {
@@ -296,12 +308,14 @@ impl Scan for RecordScan {
                 }
                 return Ok(false);
             }
+
             let length =
                 |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
             self.uncounted_bytes += length(&record.key) + length(&record.value);
             if self.uncounted_bytes >= CHECK_BYTES {
                 self.check_limits()?;
             }
+
             let partition = self.batch.partition;
             let offset = record.offset;
             match self.scanner.read(partition, record) {

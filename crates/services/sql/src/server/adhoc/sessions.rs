@@ -62,6 +62,7 @@ impl Server {
             .all()
             .into_iter()
             .find(|it| it.state.process_id == process_id);
+
         let Some(session) = found else {
             return Ok(false);
         };
@@ -72,6 +73,7 @@ impl Server {
                 format!("{signal:?} the session {process_id} of {owner}")
             });
         }
+
         match signal {
             Signal::Cancel => session.control.is_canceled.store(true, Relaxed),
             Signal::Terminate => {

@@ -65,6 +65,7 @@ impl SourceTable {
                 .into_iter()
                 .filter(|_| source.window.is_some()),
         );
+
         let visible = names.len();
         // A row of a table stands for many records, so it has no partition and offset.
         names.extend(
@@ -73,6 +74,7 @@ impl SourceTable {
                 .into_iter()
                 .take(if is_table { 1 } else { 3 }),
         );
+
         let processing = source.schema.processing(source.window.is_some()).fields();
         let mut fields = Vec::new();
         let mut columns = Vec::new();
@@ -96,10 +98,12 @@ impl SourceTable {
                 is_time,
                 is_json: false,
             });
+
             if is_table && (source.schema.is_key(name) || (declared..visible).contains(&number)) {
                 key.push(number);
             }
         }
+
         let table = Arc::new(Table {
             oid,
             schema: PUBLIC.to_owned(),
@@ -235,6 +239,7 @@ impl TableCache {
                 .map(|source| &*source.name)
                 .collect();
             names.extend(engine.catalogue().views().map(|(name, _)| name));
+
             let mut tables = SourceTables::new();
             let mut oids = BTreeSet::new();
             for (name, shown) in names.iter().zip(folded_names(&names)) {
@@ -268,6 +273,7 @@ impl Server {
         if self.1.has(&[web::Operation::Read.on_topic(topic)]).await? != [true] {
             return Ok(None);
         }
+
         let ends = TopicEnds::look_up(&*self.0.parts.cluster, topic).await?;
         if let Some((_, table)) = cache
             .lock()
@@ -276,15 +282,18 @@ impl Server {
         {
             return Ok(Some(Arc::clone(table)));
         }
+
         let Some(source) = Box::pin(self.infer_source(topic, &topics)).await? else {
             return Ok(None);
         };
+
         // No relation of the catalog has this OID.
         let table = Arc::new(SourceTable::of_topic(
             name,
             table_oid(topic, 0) + 3,
             &source,
         ));
+
         if ends.offsets.values().any(|end| *end > 0) {
             let mut cache = cache.lock();
             cache.retain(|(_, it)| it.table.name != name);

@@ -65,6 +65,7 @@ impl TopicRead {
             *end = bounds.offsets.end().saturating_add(1).min(*end);
             first < *end && bounds.has_partition(at.partition)
         });
+
         let records = ends
             .values()
             .fold(0_u64, |sum, end| sum.saturating_add(end.abs_diff(first)));
@@ -79,6 +80,7 @@ impl TopicRead {
             max_bytes: (buffer_bytes / 2) as i32,
             ..Config::default()
         };
+
         let mut consumer = Consumer::new(client, config);
         let start = bounds.min_time_ms.map_or(Start::Earliest, Start::Timestamp);
         consumer
@@ -92,6 +94,7 @@ impl TopicRead {
                 consumer.seek(&at, first)?;
             }
         }
+
         Ok(Self {
             client: client.clone(),
             consumer,
@@ -120,6 +123,7 @@ impl TopicRead {
             }
             return Ok(Some((batch, end)));
         }
+
         if self.started.elapsed() >= LONG_SCAN
             && Box::pin(partitions_of(&self.client, topic)).await?.0 != self.topic_id
         {

@@ -46,12 +46,14 @@ impl ViewScan {
             .lock()
             .take()
             .expect("a SELECT that has started is in its caller's slot");
+
         if rows.schema.as_ref() != Some(&table.source.schema) {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 format!("the view {} has just changed; try again", table.table.name),
             ));
         }
+
         Ok(Self {
             execution,
             table,
@@ -85,6 +87,7 @@ impl ViewScan {
             .iter()
             .map(|(_, count)| count)
             .sum();
+
         if let count @ 1.. = total - std::mem::replace(&mut self.skipped, total) {
             let reason = || {
                 format!(

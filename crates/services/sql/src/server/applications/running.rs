@@ -151,6 +151,7 @@ impl RunningQuery {
         let mut takeover = Takeover::default();
         let admin = Admin::new(&self.shared.cluster);
         let mut changed = None;
+
         loop {
             let target = *targets.borrow_and_update();
             match target {
@@ -163,6 +164,7 @@ impl RunningQuery {
                 }
                 TargetState::Run => {}
             }
+
             let allowed = tokio::select! {
                 biased;
                 _ = targets.changed() => continue,
@@ -174,6 +176,7 @@ impl RunningQuery {
                 let _ = tokio::time::timeout(web::Owners::INTERVAL, targets.changed()).await;
                 continue;
             }
+
             let started = Instant::now();
             let outcome = Box::pin(self.run(&admin, &mut targets, &mut takeover)).await;
             let is_wanted =
@@ -183,6 +186,7 @@ impl RunningQuery {
                 changed = Some(Instant::now());
                 continue;
             }
+
             let Err(error) = outcome else { continue };
             let logged = self.observer.loggable(&error);
             if is_wanted && changed.is_some_and(|changed| changed.elapsed() < CHANGEOVER_TIME) {
@@ -190,16 +194,19 @@ impl RunningQuery {
                 tokio::time::sleep(CHANGEOVER_BACKOFF).await;
                 continue;
             }
+
             if targets.has_changed().is_err() {
                 tracing::warn!("query {} has not ended well: {logged}", self.plan.query_id);
                 continue;
             }
+
             self.observer.report_failure(&error);
             self.shared.report(&self.plan.query_id, Some(error));
             if started.elapsed() > MAX_BACKOFF {
                 // It ran well for a while, so this is another failure than the last one.
                 backoff = INITIAL_BACKOFF;
             }
+
             tokio::select! {
                 () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(MAX_BACKOFF),
                 _ = targets.changed() => {}
@@ -229,10 +236,12 @@ impl RunningQuery {
             };
             RegistryWait::new(is_wanted, move |reason| shared.report(&id, reason))
         };
+
         let (application, instance) = self.start(&wait, takeover).await?;
         if !self.has_failed.load(Ordering::Relaxed) {
             self.shared.report(&self.plan.query_id, None);
         }
+
         let handle = instance.handle.clone();
         self.set_phase(Phase::Started(Arc::new(instance)));
         let end = async {
@@ -244,6 +253,7 @@ impl RunningQuery {
                 }
             }
         };
+
         let end = async {
             tokio::select! {
                 () = end => {}
@@ -252,6 +262,7 @@ impl RunningQuery {
                 () = takeover.until_outdated(admin) => {}
             }
         };
+
         let outcome = application.run_until(end).await;
         let has_failed = matches!(
             outcome,
@@ -281,14 +292,17 @@ impl RunningQuery {
         if cluster.topics().await?.contains_key(name) {
             return Ok(());
         }
+
         if Ownership::of(&self.settings).dead_letter_topic.is_some() {
             self.rights
                 .check_again(&[web::Operation::Create.on_topic(name)])
                 .await
                 .map_err(ClusterError)?;
         }
+
         let replicas = find_setting(&self.settings, "ksql.internal.topic.replicas")
             .and_then(|it| it.parse().ok());
+
         // A dead letter keeps its timestamp, which may be years old or in the future.
         let configs = [(
             "message.timestamp.type".to_owned(),

@@ -49,6 +49,7 @@ pub(super) fn infer(sample: &[&[u8]]) -> (Format, SqlType) {
             return (Format::Json, kind);
         }
     }
+
     let is_text = |bytes: &&[u8]| str::from_utf8(bytes).is_ok_and(|text| !text.contains('\0'));
     let are_integers = |size| {
         sample
@@ -216,6 +217,7 @@ fn number_type(digits: &str) -> SqlType {
             .parse::<f64>()
             .is_ok_and(|double| double.to_string() == digits)
     };
+
     if digits.parse::<i64>().is_ok() {
         SqlType::Bigint
     } else if digits.contains(['e', 'E']) || (fraction.len() > MAX_USUAL_SCALE && is_double()) {

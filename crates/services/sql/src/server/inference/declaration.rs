@@ -30,6 +30,7 @@ pub(super) fn of(
                 it.value.as_deref()
             }
         });
+
         let parts: Vec<&[u8]> = parts.collect();
         if let Some(registry) = registry
             && let Some(found) = registered(registry, topic, is_key, &parts, &mut columns)?
@@ -37,11 +38,13 @@ pub(super) fn of(
             properties += &found;
             continue;
         }
+
         if sample.is_empty() && !is_key {
             return Err(Error::new(format!(
                 "{name} does not exist. The topic '{topic}' has neither records nor a schema yet, so declare its columns with CREATE STREAM."
             )));
         }
+
         let (format, kind) = columns::infer(&parts);
         properties += &format!(", {part}_FORMAT='{format}'");
         match kind {
@@ -64,6 +67,7 @@ pub(super) fn of(
             }
         }
     }
+
     let columns = if columns.is_empty() {
         String::new()
     } else {
@@ -94,9 +98,11 @@ fn registered(
     if named.is_none() && !sample.is_empty() {
         return Ok(None);
     }
+
     let part = if is_key { "KEY" } else { "VALUE" };
     let latest = found(registry.latest(&format!("{topic}-{}", part.to_lowercase())))?
         .map(|latest| latest.id);
+
     // Numbers of eight bytes begin like an id.
     let named = named
         .and_then(|id| id.number())
@@ -107,6 +113,7 @@ fn registered(
     let Some(definition) = found(registry.schema(id))? else {
         return Ok(None);
     };
+
     let format = match definition.format {
         registry::Format::Avro => Format::Avro,
         registry::Format::Json => Format::JsonSr,
@@ -120,6 +127,7 @@ fn registered(
         is_key,
     );
     let first = codec.schema(id)?;
+
     // One file of Protobuf has several messages, and a topic without a subject may have several records.
     if format == Format::Protobuf || latest.is_none() {
         match &record_types(&codec, sample)?[..] {
@@ -144,6 +152,7 @@ fn registered(
             _ => {}
         }
     }
+
     if latest.is_none() {
         properties += &format!(", {part}_SCHEMA_ID={id}");
     }

@@ -163,6 +163,7 @@ impl Registration {
             .iter()
             .filter(|client| has_login && client.phase == phase)
             .count();
+
         for (count, setting) in [
             (count_sessions(&all), MAX_CONNECTIONS),
             (of_user, MAX_OF_USER),
@@ -177,6 +178,7 @@ impl Registration {
                 ));
             }
         }
+
         all.iter_mut()
             .find(|client| client.key == self.key)
             .expect("it is registered")

@@ -75,6 +75,7 @@ impl ServerBackend {
         } else {
             Next::Read
         };
+
         while next != Next::Close {
             if next == Next::StartTls {
                 self.transport.start_tls("postgresql")?;
@@ -147,6 +148,7 @@ impl Backend for ServerBackend {
                     .with_hint("Connect with sslmode=verify-full."),
             );
         }
+
         self.credentials = match password {
             Some(token) if token.starts_with("Bearer ") => Credentials::parse(token),
             Some(password) => Some(Credentials::Password {
@@ -158,10 +160,12 @@ impl Backend for ServerBackend {
                 .certificate_user()
                 .map_err(|denial| Error::new(codes::INVALID_AUTHORIZATION, denial))?,
         };
+
         let server = self.for_user("login");
         if !server.1.is_unrestricted() && self.credentials.is_none() && password.is_none() {
             return Ok(None);
         }
+
         // Credentials are remembered, and passed on to other servers, as `USER:PASSWORD`.
         if password.is_some() && user.contains(':') {
             return Err(Error::new(
@@ -169,6 +173,7 @@ impl Backend for ServerBackend {
                 "a user name cannot have a colon",
             ));
         }
+
         self.control
             .wait(server.require(Vec::new()))?
             .map_err(|failure| error_of(&server, &failure))?;

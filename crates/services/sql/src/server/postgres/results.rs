@@ -77,6 +77,7 @@ pub(super) fn written_rows(statement: &Statement) -> Option<u64> {
             _ => 1,
         }
     }
+
     let Statement::InsertValues(insert) = statement else {
         return None;
     };
@@ -146,6 +147,7 @@ pub(super) fn rows(statement: &Statement, response: &StatementResponse) -> Vec<V
         Response::ConnectorPlugins(_) => "/className /type /version",
         _ => "/name /value",
     };
+
     let items = content
         .next()
         .and_then(|(_, list)| list.as_array())

@@ -50,6 +50,7 @@ impl EngineCall<'_> {
         if matches!(statement, Statement::Query(_) | Statement::Print(_)) {
             return self.subscribe(&text, &statement);
         }
+
         let server = &self.server;
         let mut session = Session::clone(self.session);
         server.1.describe_change(text::without_literals(&text));
@@ -61,6 +62,7 @@ impl EngineCall<'_> {
                 .as_ref()
                 .is_err_and(|it| it.failure.kind == FailureKind::ServerError)
         };
+
         if results::is_write(&statement) && outcome.as_ref().map_or(true, has_failed) {
             server.1.report_interruption();
             self.notices.push(Error::new(
@@ -68,6 +70,7 @@ impl EngineCall<'_> {
                 "the statement may have taken effect",
             ));
         }
+
         let responses = outcome?.map_err(|error| self.error(&error, &text))?;
         self.keep(session)?;
         let mut rows = Vec::new();
@@ -78,6 +81,7 @@ impl EngineCall<'_> {
                     .iter()
                     .map(|warning| Error::new(codes::WARNING, warning)),
             );
+
             match &response.response {
                 Response::Warning(message) => {
                     self.notices.push(Error::new(codes::WARNING, message))
@@ -110,6 +114,7 @@ impl EngineCall<'_> {
             );
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
         }
+
         let notices = self
             .server
             .review_session(&session)
@@ -134,6 +139,7 @@ impl EngineCall<'_> {
             text.trim_end(),
             if ends_in_comment { "\n;" } else { ";" }
         );
+
         // The dialects have different quotes and comments, so they can disagree about the end of a statement.
         if text::split(&text).statements.len() > 1 {
             return Err(Error::new(
@@ -141,6 +147,7 @@ impl EngineCall<'_> {
                 "ksqlDB's dialect has no E'...', $$...$$ or nested comments",
             ));
         }
+
         let parsed = read(&self.server.engine(), &text, self.session)
             .map_err(|error| self.error(&error, &text))?;
         Ok((text, parsed.statement))
@@ -183,6 +190,7 @@ impl EngineCall<'_> {
                 .await
                 .map(|()| engine)
         }))?;
+
         let code = if unknown_sources(query, &engine).is_empty() {
             codes::INVALID_STATEMENT
         } else {
@@ -275,6 +283,7 @@ impl Subscription for PushQuery {
         };
         self.control.check()?;
         self.rights.check()?;
+
         let Some(item) = received else {
             return Ok(Event::Timeout);
         };

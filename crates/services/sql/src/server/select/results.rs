@@ -127,6 +127,7 @@ impl Results {
             None if self.sorting.is_some() => self.hold(row),
             None => return self.send(row).await,
         }
+
         if self.latest.len().max(self.unsorted.len()) <= MAX_HELD_ROWS {
             return self.reserve(0);
         }
@@ -147,6 +148,7 @@ impl Results {
             self.held_bytes -= memory_of_row(&row);
             self.add(None, row).await?;
         }
+
         self.sort();
         let hidden = self.sorting.as_ref().map_or(0, Sorting::hidden_columns);
         for mut row in std::mem::take(&mut self.unsorted) {

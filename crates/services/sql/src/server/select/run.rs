@@ -128,6 +128,7 @@ impl Run {
                 }
             }
         }
+
         self.pass(Arc::new(Watermark::end_of_input())).await?;
         self.commit().await?;
         self.results.finish().await
@@ -216,6 +217,7 @@ impl Run {
                 .sum();
             total.fetch_add(bytes as u64, Relaxed);
         }
+
         self.slice.yield_if_over().await;
         let processed = match &mut self.steps {
             Steps::Topology(runner) => runner.process_from(at, record, (self.host.now)()),
@@ -254,6 +256,7 @@ impl Run {
         if produced.is_incomplete {
             return Err(Stop::Failed(self.results.memory.refusal()));
         }
+
         for (key, row) in produced.rows {
             // The results account for the rows that they keep.
             if key.is_some() || self.results.is_sorted() {

@@ -164,6 +164,7 @@ impl Server {
             if let Some(timing) = timing {
                 timing.finish(!matches!(end, Err(Stop::Failed(_))));
             }
+
             let item = match end {
                 Err(Stop::Failed(reason))
                     if is_inferred && reason.contains("could not process a record") =>
@@ -267,6 +268,7 @@ impl Server {
                 state: None,
             });
         }
+
         let mut options = TaskOptions {
             errors,
             ..TaskOptions::new(id)
@@ -286,6 +288,7 @@ impl Server {
                 produced.lock().push(key, row, &memory);
             }
         };
+
         let layout = Layout {
             is_pull_query: selection.scope != Scope::Changes,
             aggregate_options: aggregate_options(settings),
@@ -299,6 +302,7 @@ impl Server {
             Arc::new(take),
         )
         .map_err(invalid)?;
+
         let mut inputs = Inputs {
             partitions: 1,
             have_plain_keys: true,
@@ -318,6 +322,7 @@ impl Server {
                 inputs.have_plain_keys &=
                     source.formats.key_format.format == Format::Kafka && source.window.is_none();
             }
+
             let (namespace, guard) = self
                 .0
                 .services
@@ -325,11 +330,13 @@ impl Server {
                 .temporary()
                 .map_err(Failure::internal)?;
             (options.state, state) = (namespace, Some(guard));
+
             // The rows of a shared reader have been through the caches of their persistent query.
             let is_off = find_setting(settings, "statestore.cache.max.bytes") == Some("0")
                 || selection.is_shared;
             options.caches = plan.is_table && (keeps_latest || !is_off);
         }
+
         let interval = find_setting(settings, "commit.interval.ms").and_then(|it| it.parse().ok());
         let commit_interval = options
             .caches
@@ -341,6 +348,7 @@ impl Server {
         {
             runner.wait_for_end();
         }
+
         let start = InputRecord {
             value: Some(bytes::Bytes::new()),
             ..InputRecord::default()
@@ -374,12 +382,14 @@ impl Server {
         if let (true, [topic]) = (selection.is_shared, &topics[..]) {
             return Ok(Records::Shared(self.0.readers.follow(topic).await?));
         }
+
         // A join or an aggregate needs all rows of a table. `latest` can only hide them from a query that shows them.
         let hides_rows =
             starts_at_latest(settings) == Some(true) && only_shows_rows(&plan.physical_plan);
         let fails_on_gap = find_setting(settings, ordered::FAILS_ON_GAP)
             .is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let mut inputs: Vec<Input> = Vec::new();
+
         for source in plan
             .sources
             .iter()
@@ -398,6 +408,7 @@ impl Server {
             } else {
                 StartAt::End
             };
+
             if inputs.iter().all(|input| input.topic != source.topic) {
                 inputs.push(Input {
                     topic: source.topic.clone(),
@@ -408,6 +419,7 @@ impl Server {
                 });
             }
         }
+
         let until_end = selection.scope != Scope::Changes;
         let buffer_bytes = if until_end {
             usize::MAX

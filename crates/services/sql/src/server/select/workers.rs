@@ -20,10 +20,12 @@ pub(super) fn runtime() -> Handle {
             })
             .ok()
     });
+
     let current = Handle::current();
     if current.runtime_flavor() != RuntimeFlavor::MultiThread {
         return current;
     }
+
     WORKERS
         .as_ref()
         .map_or(current, |runtime| runtime.handle().clone())

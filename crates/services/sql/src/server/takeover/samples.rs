@@ -73,6 +73,7 @@ pub(super) async fn check_sources(
             .collect_set(),
     )
     .await?;
+
     let checks = checks.to_vec();
     blocking(move || {
         let objection = |check: &Arc<PartitionCheck>| {
@@ -109,12 +110,14 @@ pub(super) fn examine(
     for store in stores {
         let topic = &store.topic;
         let own = || samples.iter().filter(|sample| *sample.at.topic == **topic);
+
         // Only the values show an earlier release, so they come first.
         if let Some(error) =
             own().find_map(|sample| store.check_value(sample.value.as_ref()?).err())
         {
             return judge(topic, &error);
         }
+
         for sample in own() {
             let key = store.key_of(&sample.key);
             let ours = match store.rewritten(&key) {
@@ -137,6 +140,7 @@ pub(super) fn examine(
                     )));
                 }
             }
+
             let partitions = layout.partitions.get(topic).copied().unwrap_or(1);
             is_placed &= store.is_placed(&key, sample.at.partition, partitions);
         }
@@ -172,10 +176,12 @@ async fn read(admin: &Admin, layout: &Layout, topics: BTreeSet<&str>) -> Result<
         };
         (0..layout.partitions.get(*topic).copied().unwrap_or_default()).map(start)
     });
+
     let partitions: Vec<(TopicPartition, Start)> = partitions.collect();
     if partitions.is_empty() {
         return Ok(Vec::new());
     }
+
     let config = consumer::Config {
         on_out_of_range: consumer::OnOutOfRange::Earliest,
         ..consumer::Config::default()
@@ -202,6 +208,7 @@ async fn read(admin: &Admin, layout: &Layout, topics: BTreeSet<&str>) -> Result<
         }
         Ok(samples)
     };
+
     let late = |_| {
         ClusterError(format!(
             "the last records of {topics:?} could not be read within {SAMPLE_TIMEOUT:?}"

@@ -38,6 +38,7 @@ impl KeyWatch {
             .cloned()
             .collect();
         let mut starts = BTreeMap::new();
+
         for check in checks.iter() {
             for at in (0..check.partitions)
                 .map(|partition| TopicPartition::new(check.topic.as_str(), partition))
@@ -48,6 +49,7 @@ impl KeyWatch {
                 starts.insert(at, start);
             }
         }
+
         Self {
             checks,
             starts: starts.into_iter().collect(),
@@ -61,6 +63,7 @@ impl KeyWatch {
         }
         let mut consumer = committed_reader(admin.cluster());
         consumer.assign(&self.starts, end).await?;
+
         let timeout = if end == End::Never {
             IDLE_TIMEOUT
         } else {
@@ -79,6 +82,7 @@ impl KeyWatch {
                 next = Some(record.offset + 1);
                 keys.extend(record.key);
             }
+
             if let Some((start, next)) = self
                 .starts
                 .iter_mut()
@@ -87,6 +91,7 @@ impl KeyWatch {
             {
                 start.1 = Start::Offset(next);
             }
+
             let is_misplaced = move || {
                 let mut own = checks.iter().filter(|check| *check.topic == *at.topic);
                 own.any(|check| {
@@ -95,6 +100,7 @@ impl KeyWatch {
                         && check.has_misplaced_key()
                 })
             };
+
             if blocking(is_misplaced).await? {
                 return Ok(true);
             }

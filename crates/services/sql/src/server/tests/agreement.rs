@@ -112,6 +112,7 @@ fn a_stream_meets_the_rows_that_its_table_had_at_the_time() {
         "name STRING PRIMARY KEY, mayor STRING",
         2,
     ));
+
     for (time, partition) in [(10, 0), (30, 1), (50, 2)] {
         node.write(
             "orders",
@@ -123,6 +124,7 @@ fn a_stream_meets_the_rows_that_its_table_had_at_the_time() {
             )],
         );
     }
+
     let mayor = |time: i64| {
         (
             None,
@@ -132,6 +134,7 @@ fn a_stream_meets_the_rows_that_its_table_had_at_the_time() {
         )
     };
     node.write("cities", [mayor(10), mayor(30), mayor(55)]);
+
     let query = "SELECT id, mayor FROM orders LEFT JOIN cities ON city = name";
     assert_eq!(
         node.push(query, EARLIEST).take(3),
@@ -194,6 +197,7 @@ fn aggregates_give_totals_and_not_steps() {
         node.pull("SELECT COUNT(*) + 1, SUM(n) FROM sales;"),
         ["1 null"]
     );
+
     let sale = |n: i32| {
         (
             Some(n % 3),
@@ -211,6 +215,7 @@ fn aggregates_give_totals_and_not_steps() {
         node.pull("SELECT n FROM sales ORDER BY city DESC, n DESC LIMIT 2;"),
         ["2999", "2997"]
     );
+
     let query = "SELECT city, COUNT(*) AS n FROM sales GROUP BY city";
     assert_eq!(
         node.push(query, WHOLE_HISTORY).take(2),
@@ -220,6 +225,7 @@ fn aggregates_give_totals_and_not_steps() {
         sorted(node.pull(&format!("SELECT * FROM ({query}) AS totals;"))),
         ["c0 1500", "c1 1500"]
     );
+
     let mut steps = node.push(query, &[("cache.max.bytes.buffering", "0")]);
     node.must("INSERT INTO sales VALUES ('c0', 1), ('c0', 1);");
     assert_eq!(steps.take(2), ["c0 1", "c0 2"]);
@@ -243,6 +249,7 @@ fn the_tombstone_of_a_session_over_a_join_has_its_bounds() {
         "visits",
         [10, 20].map(|time| (None, time, "1".to_owned(), "{}".to_owned())),
     );
+
     let query =
         "SELECT name, WINDOWSTART, WINDOWEND, COUNT(*) FROM visits JOIN people ON visits.id = people.id
         WINDOW SESSION (1 SECOND) GROUP BY name";
@@ -287,6 +294,7 @@ async fn statements_do_not_write_the_command_topic() {
     server
         .must(&create("STREAM texts", "statement STRING", 1))
         .await;
+
     for statement in [
         "INSERT INTO commands VALUES ('TERMINATE CLUSTER;');",
         "INSERT INTO commands VALUES ('a'), ('b');",
@@ -304,6 +312,7 @@ async fn statements_do_not_write_the_command_topic() {
             failure.message
         );
     }
+
     assert!(
         server
             .insert("COMMANDS", "{}")

@@ -143,6 +143,7 @@ impl Node {
                 };
                 deliveries.push(producer.send(record).await.unwrap());
             }
+
             for delivery in deliveries {
                 delivery.wait().await.unwrap();
             }
@@ -194,6 +195,7 @@ fn windows_of_old_events_outlive_the_retention_of_brokers() {
         ("log.retention.check.interval.ms", "100"),
         ("group.min.session.timeout.ms", "100"),
     ]);
+
     let node = Node::start(&broker);
     node.must(
         "CREATE STREAM events (k INT, happened BIGINT)
@@ -202,15 +204,18 @@ fn windows_of_old_events_outlive_the_retention_of_brokers() {
         CREATE STREAM gone (k INT) WITH (kafka_topic='gone', partitions=1, value_format='JSON');
         INSERT INTO events VALUES (1, 1600000000000);",
     );
+
     let has = |node: &Node, count: i64| {
         node.await_rows("SELECT n FROM per_hour;", &[row([count.into()])])
     };
     has(&node, 1);
+
     // When the broker has removed this record, it has looked at the others, too.
     node.must("INSERT INTO gone (k, ROWTIME) VALUES (1, 1600000000000);");
     node.await_rows("SELECT * FROM gone;", &[]);
     assert_eq!(node.rows("SELECT n FROM per_hour;"), [row([1_i64.into()])]);
     drop(node);
+
     let node = Node::start(&broker);
     node.must("INSERT INTO events VALUES (1, 1600000000001);");
     has(&node, 2);
@@ -245,6 +250,7 @@ fn a_query_that_starts_at_the_latest_offset_joins_old_rows_and_loses_nothing_in_
         SET 'auto.offset.reset'='latest';
         CREATE STREAM named AS SELECT v.id, page, name FROM visits v JOIN users u ON v.id = u.id;",
     );
+
     let runtime = node.runtime.as_ref().unwrap();
     let cluster = runtime
         .block_on(client::Cluster::connect(broker.address().to_string()))
@@ -287,6 +293,7 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
             ("transaction.state.log.num.partitions", "1"),
         ])
     };
+
     let listener = format!("CONTROLLER://{quorum}");
     let _controller = start("9", "controller", &listener);
     let first = start("1", "broker", "PLAINTEXT://127.0.0.1:0");
@@ -294,6 +301,7 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
         "CREATE STREAM a (n INT) WITH (kafka_topic='a', partitions=1, replicas=2, format='JSON');";
     let with_state =
         format!("{ORDERS} CREATE TABLE t AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;");
+
     // Each server with the number of requests after which it has been refused at least once.
     let servers = [
         (None, 2),
@@ -309,6 +317,7 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
             }
             Fate::Pass
         });
+
         let address = proxy.address();
         let server = std::thread::spawn(move || {
             Node::with(
@@ -321,6 +330,7 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
         assert!(!server.is_finished());
         (server, proxy)
     });
+
     let _second = start("2", "broker", "PLAINTEXT://127.0.0.1:0");
     for (server, _proxy) in servers {
         server.join().unwrap().must("SHOW STREAMS;");
@@ -351,6 +361,7 @@ async fn the_reader_of_a_new_topic_waits_only_until_the_brokers_know_it() {
             .unwrap(),
     );
     let mut reader = cluster.read_new_topic("new".to_owned());
+
     for mut failing in [
         cluster.read(vec!["new".to_owned()], StartAt::Beginning),
         cluster.read_new_topic("bad name".to_owned()),
@@ -363,6 +374,7 @@ async fn the_reader_of_a_new_topic_waits_only_until_the_brokers_know_it() {
                 .is_err()
         );
     }
+
     let topic = NewTopic {
         name: "new".to_owned(),
         partitions: 1,

@@ -113,6 +113,7 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
     node.must(&counts("fast").replace("CREATE", "CREATE OR REPLACE"));
     node.must(&COUNTS.replace("CREATE", "CREATE OR REPLACE"));
     node.must("SET 'processing.guarantee'='exactly_once_v2'; CREATE STREAM exact AS SELECT * FROM orders;");
+
     let exactly_once = Some("exactly_once_v2");
     let at_least_once = Some("at_least_once");
     for (name, expected) in [
@@ -124,6 +125,7 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
     ] {
         assert_eq!(node.guarantee_of(name).as_deref(), expected, "{name}");
     }
+
     assert!(
         node.server
             .engine()
@@ -132,6 +134,7 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
         "markers count in the ids of queries"
     );
     drop(node);
+
     let node = Node::with(
         broker.address(),
         &["ksql.streams.processing.guarantee=at_least_once"],
@@ -174,6 +177,7 @@ fn no_query_reads_aborted_records() {
             .init_transactions()
             .await
             .unwrap();
+
         for city in ["aborted", "Bern", "aborted"] {
             let transaction = producer.begin().await.unwrap();
             let value = json!({ "city": city }).to_string();
@@ -204,12 +208,14 @@ fn no_query_reads_aborted_records() {
         "CREATE STREAM copy AS SELECT * FROM orders;
         CREATE SOURCE TABLE latest (id INT PRIMARY KEY, city STRING) WITH (kafka_topic='orders', value_format='JSON');",
     );
+
     for source in ["orders", "copy", "latest"] {
         node.await_rows(
             &format!("SELECT city FROM {source};"),
             &[row(["Bern".into()])],
         );
     }
+
     node.block_on(async {
         let mut pushed = node
             .server
@@ -250,6 +256,7 @@ fn of_two_servers_that_create_the_same_stream_one_is_refused() {
             "{results:?}"
         );
     }
+
     assert!(
         nodes
             .iter()
@@ -279,6 +286,7 @@ fn a_command_whose_commit_is_fenced_after_it_succeeded_is_written_once() {
         proxy.behave();
         created.join().unwrap();
     });
+
     let config = consumer::Config {
         isolation: IsolationLevel::ReadCommitted,
         ..consumer::Config::default()
@@ -355,6 +363,7 @@ async fn exactly_once_needs_a_cluster_with_transactions() {
         ),
         None
     );
+
     let statements =
         "SET 'processing.guarantee'='exactly_once_v2'; CREATE STREAM copy AS SELECT * FROM orders;";
     let failure = server

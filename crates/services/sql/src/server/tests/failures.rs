@@ -215,6 +215,7 @@ fn a_result_that_cannot_be_written_stops_its_query_unless_a_setting_skips_it() {
     assert!(node.server.has_source("KSQL_PROCESSING_LOG"));
     node.must(&create("STREAM sizes", "n INT", 1));
     node.must("INSERT INTO sizes VALUES (2000000), (1);");
+
     let query = "AS SELECT n, LPAD('', n, 'x') AS text FROM sizes;";
     node.must(&format!("CREATE STREAM stopped {query}"));
     node.await_state("ERROR");
@@ -373,6 +374,7 @@ fn a_query_writes_with_the_schema_of_a_strict_subject() {
     node.must(&format!(
         "{ORDERS} INSERT INTO orders VALUES (1, 'Bern', 1);"
     ));
+
     let avro = json!({ "type": "record", "name": "R", "fields": [{ "name": "city", "type": ["null", "string"] }] });
     for (format, schema) in [
         ("AVRO", avro),
@@ -417,6 +419,7 @@ async fn a_headless_server_declares_its_streams_during_an_outage_of_the_registry
         code: 503,
         message: "away".to_owned(),
     });
+
     let host = Arc::new(Host {
         registry: Some(registry),
         ..Host::of_this_machine()
@@ -447,6 +450,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
             .map(drop)
             .map_err(|error| error.to_string())
     };
+
     for code in [401, 403, 40301] {
         registry.fail(Some(schema::Error::Refused {
             code,
@@ -454,6 +458,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
         }));
         assert_eq!(prepare(&engine), Ok(()));
     }
+
     registry.fail(Some(schema::Error::Unreachable {
         url: String::new(),
         reason: "is away".to_owned(),

@@ -15,6 +15,7 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
             1,
         );
     }
+
     let count = "AS SELECT k, COUNT(*) AS n FROM s WINDOW";
     let sessions = format!(
         "{count} SESSION (10 SECONDS, RETENTION 7 DAYS, GRACE PERIOD -30 SECONDS) GROUP BY k"
@@ -31,6 +32,7 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
         "s",
         records.map(|(key, second)| (None, (100 + second) * 1000, key.to_owned(), "{}".to_owned())),
     );
+
     for (table, counts) in [
         ("a", &[3_i64][..]),
         ("b", &[1, 2]),
@@ -72,6 +74,7 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
          CREATE STREAM r (k INT KEY, n INT) WITH (kafka_topic='r', partitions=1, format='JSON');
          CREATE STREAM a AS {join}; CREATE STREAM b AS {join}; INSERT INTO a WITH (query_id='I') {join};"
     );
+
     for with_state in [&["CSAS_A_2", "I"][..], &["CSAS_B_3"]] {
         let parts = parts(&cluster);
         for id in with_state {
@@ -84,6 +87,7 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
             };
             parts.cluster.create_topic(&topic).await.unwrap();
         }
+
         let engine = Server::headless(parts, &statements).await.unwrap().engine();
         let waits = |id: &&str| {
             engine

@@ -33,6 +33,7 @@ impl Node {
                     ..producer::Config::default()
                 },
             );
+
             for (key, value) in records {
                 let key = Some(key.as_ref());
                 let value = Some(value.as_ref());
@@ -133,6 +134,7 @@ fn unused_columns_are_checked_and_stay_in_a_repartition_topic() {
         node.must(
             "CREATE STREAM s (k STRING KEY, n INT, note STRING) WITH (kafka_topic='s', partitions=3, value_format='JSON');",
         );
+
         let values = [r#"{"n":true,"note":"bad"}"#, r#"{"n":1,"note":"kept"}"#];
         let records = values
             .iter()
@@ -140,6 +142,7 @@ fn unused_columns_are_checked_and_stay_in_a_repartition_topic() {
         node.produce("s", partitioner, &records.collect::<Vec<_>>());
         node.must("CREATE TABLE c AS SELECT k, COUNT(*) AS n FROM s GROUP BY k;");
         node.await_count("SELECT * FROM c WHERE n = 1;", KEYS);
+
         let topics = node.internal_topics("CTAS_C_1");
         let moved = topics.iter().find(|topic| topic.ends_with("-repartition"));
         assert_eq!(moved.is_some(), is_moved, "{topics:?}");
@@ -161,6 +164,7 @@ fn keys_of_different_formats_are_joined() {
     node.must(
         "CREATE TABLE u (k STRING PRIMARY KEY, n INT) WITH (kafka_topic='u', partitions=3, format='JSON');",
     );
+
     let records: Vec<_> = (0..KEYS)
         .map(|key| (format!("\"key-{key}\""), format!("{{\"n\":{key}}}")))
         .collect();
@@ -168,6 +172,7 @@ fn keys_of_different_formats_are_joined() {
     node.fill("s", JAVA);
     node.must(&JOIN.replace("JOIN t", "JOIN u t"));
     node.await_count(MATCHES, KEYS);
+
     let topics = [
         "RightSourceKeyed-Materialize-changelog",
         "RightSourceKeyed-SelectKey-repartition",
@@ -186,6 +191,7 @@ fn queries_keep_their_state_when_a_source_gets_more_partitions() {
         "{JOIN} CREATE TABLE by_key AS SELECT k, COUNT(*) AS c FROM s GROUP BY k;
         CREATE TABLE by_value AS SELECT n, COUNT(*) AS c FROM s GROUP BY n;"
     ));
+
     let check = |times: i64| {
         node.await_count(MATCHES, times * KEYS);
         for table in ["by_key", "by_value"] {
@@ -205,6 +211,7 @@ fn queries_keep_their_state_when_a_source_gets_more_partitions() {
             .only()
             .unwrap();
     });
+
     let partitions = || {
         node.block_on(kafka::partitions_of(&node.cluster, "s"))
             .unwrap()
@@ -240,6 +247,7 @@ fn all_servers_repartition_a_table_for_one_misplaced_row() {
         [(); 2].map(|()| Node::with(broker.address(), &["heartbeat.interval.ms=100"], None));
     create(&nodes[0], 2, 2);
     nodes[0].must(JOIN);
+
     let await_both = |what: &str, is_ready: &dyn Fn(&applications::Instance) -> bool| {
         let is_ready = |node: &Node| {
             node.server
@@ -252,6 +260,7 @@ fn all_servers_repartition_a_table_for_one_misplaced_row() {
     await_both("a task on each server", &|instance| {
         !instance.handle.active_tasks().is_empty()
     });
+
     let other = 1 - i32::try_from(client::partition_for_key(b"key-0", 2)).unwrap();
     nodes[0].write(
         "t",

@@ -48,6 +48,7 @@ fn every_table_is_read_by_key_list_and_range() {
     node.must(&format!(
         "{TOTALS} CREATE TABLE copy AS SELECT k, n + 0 AS total FROM plain WHERE n <> 7;"
     ));
+
     let check = |table: &str, filter: &str| {
         node.await_pull(
             &format!("SELECT COUNT(*) FROM {table} WHERE {filter};"),
@@ -77,6 +78,7 @@ fn every_table_is_read_by_key_list_and_range() {
         "the state of the queries is the only copy"
     );
     check("plain", "n <> 7");
+
     // The new row is in another partition than the old one, and is there at once.
     node.must("INSERT INTO plain VALUES ('k01', 101), ('k02', 102), ('k03', 103); DELETE FROM plain WHERE k = 'k04';");
     assert_eq!(
@@ -146,6 +148,7 @@ fn any_server_answers_for_the_others_and_for_one_that_is_gone() {
     let [first, second] = [(); 2].map(|()| Node::serving(&broker, &settings));
     first.must(&create("STREAM sales", "k STRING KEY, n INT", 3));
     first.must(TOTALS);
+
     let status =
         || first.block_on(first.server.cluster_status(&Caller::default()))["clusterStatus"].clone();
     let has = |host: &Value, role: &str| {
@@ -160,6 +163,7 @@ fn any_server_answers_for_the_others_and_for_one_that_is_gone() {
         "sales",
         (0..20).map(|n| (None, 1, format!("k{n:02}"), format!(r#"{{"n":{n}}}"#))),
     );
+
     let check = |node: &Node| {
         node.await_pull("SELECT SUM(total) FROM totals;", &["183"]);
         assert_eq!(
@@ -169,6 +173,7 @@ fn any_server_answers_for_the_others_and_for_one_that_is_gone() {
     };
     check(&first);
     check(&second);
+
     let name = second.server.own_name();
     second.kill();
     testkit::eventually("the end of the second server", || {
@@ -197,6 +202,7 @@ fn a_deletion_hides_an_older_row_in_another_partition() {
     let broker = quick_broker();
     let node = Node::start(&broker);
     node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 3));
+
     // The view reads the tombstones first.
     node.must("DELETE FROM plain WHERE k IN ('k00', 'k01', 'k02', 'k03', 'k04', 'k05');");
     assert_eq!(node.pull("SELECT COUNT(*) FROM plain;"), ["0"]);
@@ -208,6 +214,7 @@ fn a_deletion_hides_an_older_row_in_another_partition() {
             r#"{"n":1}"#.to_owned(),
         )
     });
+
     let usual = i32::try_from(client::partition_for_key(b"k00", 3)).ok();
     node.write("plain", rows.filter(|record| record.0 != usual));
     assert_eq!(node.pull("SELECT n FROM plain;"), [""; 0]);
@@ -223,6 +230,7 @@ fn a_nested_aggregate_without_input_has_a_row() {
     node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 1));
     node.must(&create("TABLE other", "k STRING PRIMARY KEY, n INT", 1));
     node.must("INSERT INTO plain VALUES ('a', 1), ('b', 2);");
+
     let union = "SELECT COUNT(*) FROM plain UNION ALL SELECT COUNT(*) FROM other;";
     let nested = "SELECT c + 1 FROM (SELECT COUNT(*) AS c FROM other) q;";
     node.must(&create("STREAM events", "k STRING KEY, n INT", 1));
@@ -258,6 +266,7 @@ fn a_nested_aggregate_without_input_has_a_row() {
         rows.sort();
         assert_eq!(rows, expected, "{query}");
     }
+
     node.must("INSERT INTO other VALUES ('a', 1);");
     node.await_pull(union, &["1", "2"]);
     assert_eq!(node.pull(nested), ["2"]);
@@ -286,6 +295,7 @@ fn a_stricter_filter_deletes_the_old_rows_that_change() {
     let node = Node::start(&broker);
     node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 1));
     node.must(&create("STREAM sales", "k STRING KEY, n INT", 1));
+
     let define = |start: &str, minimum: i32| {
         format!(
             "{start} TABLE copy AS SELECT k, n FROM plain WHERE n >= {minimum};
@@ -303,6 +313,7 @@ fn a_stricter_filter_deletes_the_old_rows_that_change() {
     check(&node, &["a", "b", "c", "d"]);
     node.must(&(define("CREATE OR REPLACE", 10) + &insert("('a', 3)")));
     check(&node, &["b", "c", "d"]);
+
     // Another server finds the earlier conditions in the command topic.
     node.block_on(node.server.stop_queries());
     node.kill();
@@ -323,6 +334,7 @@ fn a_deletion_leaves_no_row_for_compaction_to_keep() {
     node.must(
         "CREATE TABLE plain (k STRING PRIMARY KEY, n INT) WITH (kafka_topic='plain', partitions=3, format='JSON');",
     );
+
     let record = |partition, time, key: &str| {
         (
             Some(partition),
@@ -331,6 +343,7 @@ fn a_deletion_leaves_no_row_for_compaction_to_keep() {
             r#"{"n":1}"#.to_owned(),
         )
     };
+
     // A key in every partition, in either order of time, and one with other bytes than the server writes.
     node.write("plain", (0..3).map(|at| record(at, at.into(), r#""a""#)));
     node.write(
@@ -344,6 +357,7 @@ fn a_deletion_leaves_no_row_for_compaction_to_keep() {
     node.must(
         "INSERT INTO plain VALUES ('a', 2); DELETE FROM plain WHERE k IN ('a', 'b', 'c', 'none');",
     );
+
     let mut compacted = BTreeMap::new();
     node.block_on(async {
         let mut reader = node
@@ -377,6 +391,7 @@ fn lists_are_as_long_as_the_settings_of_their_query_allow() {
         "sales",
         (0..1001).map(|n| (None, 1, "a".to_owned(), format!(r#"{{"n":{}}}"#, n % 9))),
     );
+
     let select = "SELECT k, ARRAY_LENGTH(COLLECT_LIST(n)) AS l, ARRAY_LENGTH(COLLECT_SET(n)) AS s FROM sales GROUP BY k";
     let limits = [
         ("ksql.functions.collect_list.limit", "3"),

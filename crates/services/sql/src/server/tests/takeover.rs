@@ -125,6 +125,7 @@ fn check(
             },
         )
     };
+
     let changelog = format!("{APPLICATION}-{TOTALS}");
     node.create_topic("sales", 1);
     node.create_topic(&changelog, 1);
@@ -132,6 +133,7 @@ fn check(
     node.produce(&changelog, JAVA, &[("a", stored)]);
     node.commit(&["sales"], 1);
     node.produce("sales", JAVA, &[sale(7)]);
+
     let aggregate = aggregate("streamAggregateV1", format, function);
     let last = select(
         "tableSelectV1",
@@ -219,6 +221,7 @@ fn a_window_of_ksqldb_8_is_continued() {
     let changelog = format!("{APPLICATION}-{TOTALS}");
     node.create_topic("sales", 1);
     node.create_topic(&changelog, 1);
+
     // One window, from 1970 on, has all records.
     let key = [&b"a"[..], &[0; 12]].concat();
     node.produce(
@@ -228,10 +231,12 @@ fn a_window_of_ksqldb_8_is_continued() {
     );
     node.commit(&["sales"], 1);
     node.produce("sales", JAVA, &[("a", r#"{"N":7}"#)]);
+
     let mut aggregate = aggregate("streamWindowedAggregateV1", "JSON", "SUM(N)");
     let size = json!({ "value": 100_000, "timeUnit": "DAYS" });
     aggregate["windowExpression"] =
         json!({ "size": size, "gracePeriod": null, "windowType": "TUMBLING" });
+
     let last = select(
         "tableSelectV1",
         "Aggregate/Project",
@@ -293,6 +298,7 @@ fn state_that_kcat_has_partitioned_stays_until_a_join_would_miss_rows() {
         node.create_topic(topic, 3);
         node.fill(topic, KCAT);
     }
+
     start_join(&node);
     node.fill("s", KCAT);
     node.await_count("SELECT * FROM out WHERE a = b;", 12);
@@ -301,6 +307,7 @@ fn state_that_kcat_has_partitioned_stays_until_a_join_would_miss_rows() {
         ["KafkaTopic_Right-Reduce-changelog"]
     );
     node.fill("s", JAVA);
+
     let error = testkit::eventually("an error", || {
         node.server.engine().queries().next()?.1.error.clone()
     });

@@ -164,6 +164,7 @@ impl Follower {
         };
         let topic = &table.source.topic;
         let checked = Instant::now();
+
         let Some(client) = table.cluster.client() else {
             let input = Input::Replay(table.cluster.replay(topic).await?);
             let rows = Rows::new(
@@ -182,6 +183,7 @@ impl Follower {
                 swept: (checked, [].into()),
             });
         };
+
         let (topic_id, partitions) = partitions_of(client, topic).await?;
         let starts = list(client, &partitions, OffsetSpec::Earliest).await?;
         let ends = list(client, &partitions, OffsetSpec::Latest).await?;
@@ -200,11 +202,13 @@ impl Follower {
                     .zip(&ends)
                     .all(|(position, end)| position <= end)
         });
+
         if let Some(known) = checkpoint.as_ref().filter(|known| known.positions != ends)
             && now_ms().abs_diff(known.complete_ms) >= deletions_kept_ms(client, topic).await
         {
             checkpoint = None;
         }
+
         if checkpoint.is_none() && stored.is_some() {
             tracing::info!(
                 "the view of the table {} no longer fits its topic, and is built anew",
@@ -212,15 +216,18 @@ impl Follower {
             );
             state = empty()?;
         }
+
         let mut checkpoint = checkpoint.unwrap_or_else(|| Checkpoint {
             topic_id,
             complete_ms: now_ms(),
             ..Checkpoint::default()
         });
+
         // With more partitions, a key goes to another one than before.
         checkpoint.has_strays |= (1..starts.len()).contains(&checkpoint.positions.len());
         checkpoint.notes_hidden = true;
         checkpoint.positions.resize(starts.len(), 0);
+
         let mut assigned = Vec::new();
         for ((at, position), start) in partitions
             .iter()
@@ -230,6 +237,7 @@ impl Follower {
             *position = (*position).max(*start);
             assigned.push((at.clone(), Start::Offset(*position)));
         }
+
         let mut consumer = committed_reader(client);
         consumer.assign(&assigned, End::Never).await?;
         let rows = Rows::new(
@@ -257,6 +265,7 @@ impl Follower {
             checked,
             swept,
         } = self;
+
         let (client, consumer) = match input {
             Input::Kafka(client, consumer) => (&*client, consumer),
             Input::Replay(replay) => {
@@ -269,6 +278,7 @@ impl Follower {
                 return outcome.and_then(|()| rows.save());
             }
         };
+
         let began_ms = now_ms();
         let is_due = checked.elapsed() >= CHECK_INTERVAL;
         if is_due {
@@ -279,6 +289,7 @@ impl Follower {
             }
             rows.view.starts = list(client, partitions, OffsetSpec::Earliest).await?.into();
         }
+
         let mut ends = list(client, partitions, OffsetSpec::Latest).await?;
         let mut has_read = false;
         let mut asked = Instant::now();
@@ -304,11 +315,13 @@ impl Follower {
                 }
                 continue;
             };
+
             for record in batch.into_records() {
                 rows.apply(table, &received(record?))?;
             }
             tokio::task::yield_now().await;
         }
+
         if !has_read && rows.checkpoint.positions != ends {
             // The view has read more than the log has, or the last stable offset was listed a moment too early.
             let present = list(client, partitions, OffsetSpec::Latest).await?;
@@ -322,10 +335,12 @@ impl Follower {
                 return Err(Stop::Outdated);
             }
         }
+
         if has_read || is_due {
             rows.checkpoint.complete_ms = began_ms;
             rows.save()?;
         }
+
         // All partitions are read now. If no key is in two of them, tombstones hide nothing.
         let drops_tombstones = rows.has_tombstones && !rows.checkpoint.has_strays;
         if swept.0.elapsed() >= SWEEP_INTERVAL && (drops_tombstones || swept.1 != rows.view.starts)
@@ -380,10 +395,12 @@ impl Rows {
                 None => report(table, received, error),
             },
         }
+
         let partition = usize::try_from(received.partition).unwrap_or(usize::MAX);
         if let Some(position) = self.checkpoint.positions.get_mut(partition) {
             *position = received.record.offset + 1;
         }
+
         if self.budget.set(self.changed_bytes) {
             self.save()
         } else {
@@ -408,6 +425,7 @@ impl Rows {
             self.checkpoint.positions.len().max(1),
         );
         self.checkpoint.has_strays |= usize::try_from(*partition) != Ok(usual);
+
         if self.checkpoint.has_strays {
             // Partitions have no order among each other, so the times decide.
             let known = match self.changes.get(&key) {
@@ -428,6 +446,7 @@ impl Rows {
                 }
             }
         }
+
         let row = if change.is_deletion {
             // An older row of the key may yet be read from another partition, so the time of the deletion stays.
             let tombstone = InputRecord {
@@ -493,6 +512,7 @@ fn report(table: &Table, received: &TopicRecord, error: RecordError) {
         },
         _ => Problem::Processing,
     };
+
     let partition = TopicPartition::new(Arc::clone(&received.topic), received.partition);
     let kind = ErrorKind::Deserialize;
     let record = Some(&received.record);
@@ -534,6 +554,7 @@ fn sweep(view: &Snapshot, drops_tombstones: bool) -> Result<(), streams::BoxErro
             cleared: Vec::new(),
             entries,
         })?;
+
         let Some((key, _)) = next else { return Ok(()) };
         from = key;
     }

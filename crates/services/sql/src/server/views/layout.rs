@@ -56,6 +56,7 @@ pub(super) fn write_row(partition: i32, record: &InputRecord) -> Bytes {
         );
         bytes.put_slice(part.unwrap_or_default());
     }
+
     let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
     let mut bytes = Vec::with_capacity(28 + length(&record.key) + length(&record.value));
     bytes.put_i32(partition);
@@ -84,12 +85,14 @@ pub(super) fn read_row(mut bytes: Bytes) -> Option<(i32, InputRecord)> {
     let key = take(&mut bytes)?;
     let value = take(&mut bytes)?;
     let mut headers = Vec::new();
+
     while !bytes.is_empty() {
         headers.push((
             String::from_utf8(take(&mut bytes)??.to_vec()).ok()?,
             take(&mut bytes)?,
         ));
     }
+
     Some((
         partition,
         InputRecord {

@@ -35,6 +35,7 @@ fn the_keys_of_a_map_have_any_type() {
         ("BYTES", "TO_BYTES('a', 'utf8')"),
         ("STRUCT<n INT>", "STRUCT(n := 1)"),
     ];
+
     for format in FORMATS {
         for (kind, key) in keys {
             check(&format!(

@@ -74,6 +74,7 @@ fn sessions_merge_their_values_and_keep_them_while_they_grow() {
         "JSON",
         "WINDOW SESSION (1 SECOND, GRACE PERIOD 2 SECONDS)",
     );
+
     for index in 0..300 {
         check_insert(&mut bench, (index, 1, index), &(0..=index).collect());
         check_insert(
@@ -82,6 +83,7 @@ fn sessions_merge_their_values_and_keep_them_while_they_grow() {
             &(200..=200 + index).collect(),
         );
     }
+
     for index in 0..50 {
         check_insert(
             &mut bench,

@@ -60,6 +60,7 @@ fn a_query_keeps_its_definitions_until_it_is_replaced() {
             .message
             .contains("CSAS_B_0")
     );
+
     for (statement, expected) in [("", 10), (query, 25)] {
         bench.must(&format!("{statement} INSERT INTO a VALUES (1, 5, '');"));
         assert_eq!(bench.last_value("B"), json!({ "Y": expected }));
@@ -94,6 +95,7 @@ fn aggregates_add_remove_and_merge_in_each_format() {
              INSERT INTO a (k, x, ROWTIME) VALUES (1, 1, 0), (1, 4, 2000), (1, 2, 1000);
              INSERT INTO t VALUES (1, 9, 's'), (2, 5, 's'), (1, 1, 's'), (2, 2, 's');",
         );
+
         let expected = [
             json!({ "LOW": 2, "SOME": [1, 2], "HIGH": 8 }),
             json!({ "N": 7 }),
@@ -174,6 +176,7 @@ fn mistakes_are_refused_with_their_reason() {
         "CREATE VIEW v AS SELECT k, twice(x) AS y FROM a; DROP FUNCTION twice;",
         "view V",
     );
+
     let query = "CREATE OR REPLACE TABLE b AS SELECT k, lowest(x) AS n FROM a GROUP BY k;";
     let changed = "CREATE OR REPLACE AGGREGATE lowest(x INT) RETURNS INT WITH (STATE = INT, INITIAL = 0, ADD = x);";
     refuses(&format!("{query}{changed}{query}"), "upgrad");
@@ -204,6 +207,7 @@ fn mistakes_are_refused_with_their_reason() {
         "not an interval",
     );
     refuses("SELECT INTERVAL '1' DAY FROM a;", "only be added");
+
     for body in ["f#() + f#()", "f#()"] {
         let next = |n: u32| {
             format!(

@@ -48,6 +48,7 @@ fn several_rows_are_inserted_and_deleted() {
         "INSERT INTO t (k, x) VALUES (1, 1), (2);",
         "Expected number columns and values to match",
     );
+
     for condition in [
         "x = 1",
         "k > 1",
@@ -60,6 +61,7 @@ fn several_rows_are_inserted_and_deleted() {
             "DELETE supports only conditions that give each key",
         );
     }
+
     refused("DELETE FROM p WHERE x = 1;", "each key column (X, Y)");
     refused("DELETE FROM t;", "DELETE needs a WHERE clause");
     refused("DELETE FROM a WHERE k = 1;", "A is a stream");
@@ -301,6 +303,7 @@ fn statements_past_a_limit_are_refused() {
     passes(&nested(16));
     refused(&nested(17), "nested at most 16 deep");
     refused(&nested(5000), "Statement is too large to parse");
+
     let doubled: Vec<String> = (1..40)
         .map(|n| {
             format!(
@@ -316,6 +319,7 @@ fn statements_past_a_limit_are_refused() {
         ),
         "at most 200 sources",
     );
+
     // A plan has brackets around each operation, and must be readable all the same.
     passes(&format!(
         "CREATE STREAM o AS SELECT * FROM (SELECT k, x{} AS x FROM a);",
@@ -336,6 +340,7 @@ fn statements_that_ksqldb_refuses_get_its_words() {
         &window("TUMBLING (SIZE 0 DAYS)"),
         "Window size must be larger than zero",
     );
+
     let without_scans = "SET 'ksql.query.pull.table.scan.enabled'='false'; SELECT * FROM t WHERE";
     refused(
         &format!("{without_scans} k <> 1;"),
@@ -345,6 +350,7 @@ fn statements_that_ksqldb_refuses_get_its_words() {
         &format!("{without_scans} k + 1 = 2;"),
         "A comparison must directly reference a key column",
     );
+
     for (statement, message) in [
         ("CREATE STREAM o AS SELECT k, x AS k FROM a;", "Value columns clash with key columns: `K`"),
         ("CREATE STREAM o AS SELECT rowkey, a.x FROM a JOIN t ON a.k = t.k;", ": Column 'ROWKEY' cannot be resolved."),

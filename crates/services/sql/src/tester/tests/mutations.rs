@@ -66,6 +66,7 @@ fn records_with_a_wrong_byte_are_read_or_logged() {
                 "MAP('k' := STRUCT(l := ARRAY[1.5]))",
             ),
         };
+
         let mut bench = bench(&format!(
             "CREATE STREAM a (s STRING, d DECIMAL(5, 2), t TIME, z TIMESTAMP, {columns})
                WITH (kafka_topic='a', value_format='{format}');
@@ -73,6 +74,7 @@ fn records_with_a_wrong_byte_are_read_or_logged() {
              INSERT INTO a VALUES ('a,b', 1.25, '10:00:00', '2026-01-31T10:00:00', {values});"
         ));
         let good = bench.records("a").next().unwrap().value.clone().unwrap();
+
         for index in 0..good.len() {
             let replaced = [0, 1, b'"', b'9', b'e', 0x7f, 0x80, 0xff]
                 .map(|byte| [&good[..index], &[byte], &good[index + 1..]].concat());
@@ -88,6 +90,7 @@ fn records_with_a_wrong_byte_are_read_or_logged() {
                     .unwrap();
             }
         }
+
         assert!(
             bench.records("B").count() > 1 && !bench.log().is_empty(),
             "{format}"

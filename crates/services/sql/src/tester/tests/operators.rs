@@ -288,6 +288,7 @@ fn a_row_never_meets_a_later_version() {
         "t1=1@10 a1=0@25 t1=2@20 a1=0@40",
         "1=2",
     );
+
     let last = "(SELECT k, x FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM b) WHERE n = 1)";
     check(&join(last), "b1=2@20 b1=1@10 a1=0@15", "1=1");
 }
@@ -341,6 +342,7 @@ fn results_of_windows_are_inputs() {
         "t1=10@0 a1=0@1",
         "1,0=11",
     );
+
     let top = format!(
         "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY w ORDER BY c) AS n FROM {COUNTS}) WHERE n = 1"
     );
@@ -349,6 +351,7 @@ fn results_of_windows_are_inputs() {
         inputs,
         "2=0,1,1",
     );
+
     let all =
         "CREATE TABLE w AS SELECT COUNT(*) AS c FROM a WINDOW TUMBLING (SIZE 10 MILLISECONDS)";
     check(
@@ -356,6 +359,7 @@ fn results_of_windows_are_inputs() {
         inputs,
         "1=1 1=2 1=3 1=4 1=5",
     );
+
     let shifted = "TUMBLE(TABLE a, DESCRIPTOR(ts), INTERVAL '2' SECOND, INTERVAL '1' SECOND)";
     check(
         &format!(
@@ -437,10 +441,12 @@ fn what_a_stream_cannot_compute_is_refused() {
     ] {
         check_refusal(&format!("CREATE STREAM o AS {query}"), reason);
     }
+
     check_refusal(
         "SELECT COUNT(*) FROM a GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)",
         "DESCRIPTOR",
     );
+
     let other = FIRST.replace("BY k", "BY x");
     check_refusal(
         &format!("{RETENTION} CREATE STREAM o AS {FIRST}; CREATE OR REPLACE STREAM o AS {other}"),
@@ -469,6 +475,7 @@ fn explain_says_what_bounds_the_state() {
     else {
         panic!("there is no description")
     };
+
     let state = "[ deduplication ] | Sub1/Over1 | state: 1 key for each partition, kept for 100 MILLISECONDS; grace period 10 MILLISECONDS";
     assert!(
         query.execution_plan.contains(state),

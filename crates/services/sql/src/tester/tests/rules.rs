@@ -60,6 +60,7 @@ fn protobuf_has_confluents_wrappers_options_and_maps() {
           repeated CountsEntry COUNTS = 3;
           message CountsEntry { string key = 1; int32 value = 2; }
         }"#;
+
     let mut bench = Bench::new(BTreeMap::new());
     let id = bench
         .registry()
@@ -70,11 +71,13 @@ fn protobuf_has_confluents_wrappers_options_and_maps() {
         "CREATE STREAM a WITH (kafka_topic='a', value_format='PROTOBUF');",
     )
     .unwrap();
+
     let schema = bench.catalogue().source("A").unwrap().schema.to_string();
     assert_eq!(
         schema,
         "`NAME` STRING, `SMALL` INTEGER, `COUNTS` MAP<STRING, INTEGER>"
     );
+
     let copy = |columns| {
         format!("CREATE STREAM b WITH (value_schema_id={id}) AS SELECT {columns} FROM a;")
     };
@@ -95,6 +98,7 @@ fn only_a_cast_among_the_columns_is_an_invalid_select() {
         "CREATE STREAM a (s STRING) WITH (kafka_topic='a', value_format='JSON');",
     )
     .unwrap();
+
     for (query, is_select) in [
         ("CAST(s AS ARRAY<INT>)[1] FROM a", true),
         ("s FROM a WHERE CAST(s AS ARRAY<INT>)[1] = 1", false),
@@ -120,6 +124,7 @@ fn rows_are_written_with_the_key_schema_of_their_topic() {
         .registry()
         .register("t-value", &Definition::new(Format::Protobuf, value))
         .unwrap();
+
     let statements =
         "CREATE STREAM t WITH (kafka_topic='t', key_format='AVRO', value_format='PROTOBUF');
         CREATE STREAM a (rowkey STRUCT<id INT> KEY, n INT) WITH (kafka_topic='a', format='JSON');
@@ -127,6 +132,7 @@ fn rows_are_written_with_the_key_schema_of_their_topic() {
         INSERT INTO t VALUES (STRUCT(id := 1), 2);
         INSERT INTO a VALUES (STRUCT(id := 1), 3);";
     run(&mut bench, statements).unwrap();
+
     let records: Vec<_> = bench.records("t").collect();
     let keys: Vec<_> = records
         .iter()
@@ -154,11 +160,13 @@ fn the_branches_of_a_json_schema_are_columns() {
             .registry()
             .register("a-value", &Definition::new(Format::Json, schema))
             .unwrap();
+
         let statements = format!(
             "CREATE STREAM a WITH (kafka_topic='a', value_format='JSON_SR');
              CREATE STREAM b WITH (value_format='JSON') AS SELECT {column} AS s FROM a;"
         );
         run(&mut bench, &statements).unwrap();
+
         let value = [&[0, 0, 0, 0, 1], record.as_bytes()].concat();
         bench
             .send(
@@ -266,6 +274,7 @@ fn a_large_number_keeps_its_digits_under_any_name() {
     let statements = "CREATE STREAM a (n BIGINT) WITH (kafka_topic='a', value_format='JSON');
         CREATE STREAM b AS SELECT n AS `N AS ``x` FROM a;";
     run(&mut bench, statements).unwrap();
+
     let value = Some(r#"{"n": 9007199254740993.0}"#.into());
     bench
         .send(

@@ -20,10 +20,12 @@ fn check_read(
             .register("a-value", &definition(version, &format.into()))
             .unwrap();
     }
+
     bench.must(&format!(
         "CREATE STREAM a {columns} WITH (kafka_topic='a', value_format='{format}');
          CREATE STREAM b WITH (value_format='JSON') AS SELECT {select} FROM a;"
     ));
+
     let prefix: &[u8] = if versions.is_empty() {
         b""
     } else {
@@ -59,6 +61,7 @@ fn avro_is_resolved_at_each_level() {
     let versions = [record("R", &old), record("R", &new)];
     let expected = json!({ "N": 3.0, "NOW": "x", "U": { "STRING": null, "LONG": 1 }, "ADDED": 9 });
     check_read("AVRO", &versions, ("", "*"), b"\x06\x02x\x02", &expected);
+
     let list = |items| {
         record(
             "L",
@@ -88,6 +91,7 @@ fn protobuf_is_resolved_by_numbers() {
         b"\0\x08\x07",
         &json!({ "NOW": 7 }),
     );
+
     let file = |(one, two)| {
         json!(format!(
             "syntax = \"proto3\"; message M {{ int32 {one} = 1; int32 {two} = 2; }}"
@@ -144,6 +148,7 @@ fn the_last_entry_of_a_key_wins() {
         b"\n\x05\n\x01a\x10\x01\n\x05\n\x01a\x10\x02",
         &expected,
     );
+
     let schema = record(
         "R",
         &json!([{ "name": "m", "type": { "type": "map", "values": "int" } }]),

@@ -34,6 +34,7 @@ fn a_wrong_case_fails() {
         "sources": [{"name": "T", "type": "table", "schema": "K INT KEY, B BIGINT, D DECIMAL(30, 10)",
           "keyFormat": {"format": "KAFKA", "windowType": "SESSION"}, "valueFormat": "JSON"}],
         "topics": {"blacklist": ".*-other", "topics": [{"name": "a", "partitions": 4}]}}}]}"#;
+
     let changes = [
         (r#""B": 9007199254740993"#, r#""B": 9007199254740992"#),
         (
@@ -78,6 +79,7 @@ ASSERT VALUES b (n) VALUES (2);
 TERMINATE CSAS_B_0;
 INSERT INTO a VALUES (3, 3);
 ASSERT VALUES b (n) VALUES (3);";
+
     let changes = [
         ("least='1'", "least='0'"),
         ("kafka_topic='B'", "kafka_topic='b'"),
@@ -105,6 +107,7 @@ CREATE OR REPLACE TABLE t AS SELECT k, SUM(n) AS total FROM a WHERE n > 1 GROUP 
 INSERT INTO a VALUES (1, 1), (1, 5);
 ASSERT VALUES t (k, total) VALUES (1, 1);
 ASSERT VALUES t (k, total) VALUES (1, 6);";
+
     let changes = [
         (
             "SUM(n) AS total FROM a WHERE",

@@ -57,6 +57,7 @@ fn run_every(nth: usize) {
     cases.retain(|case| {
         case.error().is_none() && !list(&case.json["outputs"]).is_empty() && case.id.contains(&only)
     });
+
     let cases: Vec<&Case> = cases
         .iter()
         .step_by(nth)
@@ -77,6 +78,7 @@ fn run_every(nth: usize) {
             .inspect(|failure| println!("{failure}"))
             .collect::<Vec<_>>()
     };
+
     let failures: Vec<String> = thread::scope(|scope| {
         let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
         threads
@@ -99,6 +101,7 @@ fn passes_on_bench(
     let name = name.clone();
     let statements = statements.clone();
     let json = json.clone();
+
     // No producer can write a negative time.
     let has_times = list(&json["inputs"])
         .iter()
@@ -226,6 +229,7 @@ fn settle(client: &Client, queries: &Queries) -> Result<(), String> {
             .await
             .all::<BTreeMap<_, _>>()
     };
+
     let lagging = async || -> Result<Option<String>, client::Error> {
         let before = ends().await?;
         for query in queries {
@@ -285,6 +289,7 @@ fn check_topics(
         .iter()
         .map(|it| (without_number(&it.name), it.partitions.len()))
         .collect();
+
     if let Some(pattern) = expected["blacklist"].as_str() {
         let forbidden = AnchoredPattern::new(pattern).map_err(|error| error.to_string())?;
         if let Some(name) = topics
@@ -294,6 +299,7 @@ fn check_topics(
             return Err(format!("the topic {name} is on the blacklist {pattern}"));
         }
     }
+
     for topic in list(&expected["topics"]) {
         let name = without_number(topic["name"].as_str().unwrap());
         let found = topics

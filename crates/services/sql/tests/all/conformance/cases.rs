@@ -54,6 +54,7 @@ pub(crate) fn judge(list: &str, cases: &[Case], run: impl Fn(&Case) -> Outcome) 
     let mut passing = 0;
     let mut out_of_reach = BTreeMap::new();
     let mut failing = BTreeMap::new();
+
     for case in cases {
         match run(case) {
             Outcome::Passes => passing += 1,
@@ -63,6 +64,7 @@ pub(crate) fn judge(list: &str, cases: &[Case], run: impl Fn(&Case) -> Outcome) 
             }
         }
     }
+
     println!(
         "{passing} of {} cases pass, {} fail, out of reach are {out_of_reach:?}",
         cases.len(),
@@ -73,6 +75,7 @@ pub(crate) fn judge(list: &str, cases: &[Case], run: impl Fn(&Case) -> Outcome) 
             println!("{id}: {name}: {}", reason.replace('\n', "\\n"));
         }
     }
+
     let new: Vec<String> = failing
         .iter()
         .filter(|(id, _)| !listed.contains(*id))
@@ -84,6 +87,7 @@ pub(crate) fn judge(list: &str, cases: &[Case], run: impl Fn(&Case) -> Outcome) 
         new.len(),
         new.join("\n\n")
     );
+
     let fixed: Vec<&&str> = listed
         .iter()
         .filter(|id| !failing.contains_key(**id))
@@ -121,6 +125,7 @@ pub(crate) fn cases(suite: &str) -> Vec<Case> {
         .unwrap_or_else(|error| panic!("cannot read {}: {error}", folder.display()));
     let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
     files.sort();
+
     let mut cases = Vec::new();
     for path in files {
         let text = std::fs::read_to_string(&path).unwrap();
@@ -134,6 +139,7 @@ pub(crate) fn cases(suite: &str) -> Vec<Case> {
             json: case.json,
         }));
     }
+
     assert!(!cases.is_empty(), "{} holds no cases", folder.display());
     cases
 }

@@ -147,6 +147,7 @@ impl Rig {
                 return judge_error(expected_error, status, &answer);
             }
         }
+
         let inputs = case.json["inputs"]
             .as_array()
             .map_or(&[][..], Vec::as_slice);
@@ -154,6 +155,7 @@ impl Rig {
         if !waits {
             self.feed(inputs)?;
         }
+
         let responses = case.json["responses"].as_array().into_iter().flatten();
         let mut responses = responses.filter(|response| response.get("admin").is_none());
         for query in rows {
@@ -169,6 +171,7 @@ impl Rig {
                 }
                 self.feed(inputs)?;
             }
+
             body.read_to_end(&mut text)
                 .await
                 .map_err(|error| error.to_string())?;
@@ -177,6 +180,7 @@ impl Rig {
             if status != 200 {
                 return judge_error(expected_error, status, &answer);
             }
+
             if let Some(expected) = responses.next() {
                 let Some(expected) = expected["query"].as_array() else {
                     return Err(Problem::OutOfReach("rows in Protobuf"));
@@ -190,6 +194,7 @@ impl Rig {
                 .map_err(|reason| format!("{query}: {reason}\nfound  {answer}"))?;
             }
         }
+
         if let Some(expected) = expected_error {
             return Err(format!("there was no error, and not {expected}").into());
         }
@@ -250,6 +255,7 @@ impl Rig {
                 "POST {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n"
             );
             stream.write_all((head + &body).as_bytes()).await?;
+
             let mut answer = BufReader::new(stream);
             let mut first = String::new();
             answer.read_line(&mut first).await?;
@@ -260,6 +266,7 @@ impl Rig {
             }
             Ok::<_, std::io::Error>((first, answer))
         };
+
         let (first, answer) = exchange.await.map_err(|error| error.to_string())?;
         let status = first
             .split(' ')
@@ -285,6 +292,7 @@ fn judge_error(expected: Option<&Value>, status: u16, answer: &Value) -> Result<
         Some("KsqlErrorMessage") => "generic_error",
         _ => answer["@type"].as_str().unwrap_or_default(),
     };
+
     let has_status = expected["status"]
         .as_u64()
         .is_none_or(|wanted| wanted == u64::from(status));
@@ -303,6 +311,7 @@ fn same_rows(found: &[Value], expected: &[Value], in_order: bool) -> Result<(), 
             expected.len()
         ));
     }
+
     let fits = |found: &Value, expected: &Value| match expected.get("header") {
         Some(header) => {
             let begins = header["queryId|starts_with"].as_str().unwrap_or_default();
@@ -313,6 +322,7 @@ fn same_rows(found: &[Value], expected: &[Value], in_order: bool) -> Result<(), 
         }
         None => equal(found, expected),
     };
+
     let mut left: Vec<&Value> = found.iter().collect();
     for (place, expected) in expected.iter().enumerate() {
         let found = if in_order {

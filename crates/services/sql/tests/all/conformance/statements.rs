@@ -54,6 +54,7 @@ fn invalid_statements_get_ksqldbs_message() {
                 .iter()
                 .find_map(|text| text::parse(text).err())
                 .map(|error| error.to_string());
+
             match error {
                 Some(error) if error.contains(expected) => errors += 1,
                 other => failures.push(format!(

@@ -150,6 +150,7 @@ impl Data {
         self.sqlite
             .execute("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?)", row)
             .unwrap();
+
         let value = if self.is_json {
             json!({ "g": g, "x": x, "f": f }).to_string()
         } else {
@@ -161,6 +162,7 @@ impl Data {
                 f.unwrap_or_default()
             )
         };
+
         let key = k.map(Into::into);
         let value = (!is_tombstone).then(|| value.into());
         let record = InputRecord {

@@ -27,6 +27,7 @@ fn window_function(random: &mut Random) -> String {
         "RANK()",
         "DENSE_RANK()",
     ];
+
     let frames = [
         "",
         "ROWS UNBOUNDED PRECEDING",
@@ -35,6 +36,7 @@ fn window_function(random: &mut Random) -> String {
         "RANGE 3000 PRECEDING",
         "RANGE 40000 PRECEDING",
     ];
+
     let partition = random.pick(&["", "PARTITION BY k", "PARTITION BY g", "PARTITION BY g, f"]);
     format!(
         "{} OVER ({partition} ORDER BY at_ms {})",
@@ -93,6 +95,7 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
     let windowed = format!("{{{ours}|{theirs}}}");
     let outer = random.pick(&["", "LEFT"]);
     let rank = random.pick(&["RANK()", "DENSE_RANK()"]);
+
     // Without keys, the result is a stream.
     let (keys, text) = match kind {
         0 => (

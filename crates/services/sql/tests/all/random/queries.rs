@@ -31,6 +31,7 @@ impl Relation {
             time: None,
             is_delayed: false,
         };
+
         let kind = random.pick(&["", "LEFT"]);
         let column = random.pick(&["l.k", "l.f"]);
         match random.below(13) {
@@ -55,6 +56,7 @@ impl Relation {
                     on += " AND l.g = r.g";
                     keys.push(key("l.g"));
                 }
+
                 Self {
                     sqlite: format!("a l JOIN b r {on} AND ABS(l.ts - r.ts) <= {seconds} * 1000"),
                     keys,
@@ -190,15 +192,18 @@ impl Query {
     pub(super) fn new(random: &mut Random, has_nested_types: bool) -> Self {
         let from = Relation::new(random);
         let mut conditions = Vec::from_iter(random.one_in(2).then(|| from.condition(random)));
+
         // The windows of the closing records stay open.
         conditions.extend(
             from.is_delayed
                 .then(|| format!("COALESCE(l.x, 0) <> {CLOSING}")),
         );
+
         let condition = (!conditions.is_empty()).then(|| conditions.join(" AND "));
         if !random.one_in(3) {
             return Self::grouped(random, &from, condition, has_nested_types);
         }
+
         let filter = where_clause(condition);
         let values = [
             from.number(random),
@@ -254,6 +259,7 @@ impl Query {
         if name != "g" && random.one_in(3) {
             keys.push(from.column(random, "g"));
         }
+
         let mut functions = vec!["COUNT(#)", "SUM(#)"];
         functions.extend(has_nested_types.then_some("COUNT(DISTINCT #)"));
         functions.extend(["MIN(#)", "MAX(#)"].iter().filter(|_| !from.is_table));
@@ -266,6 +272,7 @@ impl Query {
             let calls: Vec<String> = functions.iter().zip(arguments).map(call).collect();
             numbered("v", ["COUNT(*)".to_owned()].iter().chain(&calls))
         };
+
         // A table keeps the groups that have lost all their rows.
         let having = match random.below(3) {
             0 => format!("HAVING v0 > {}", random.below(3)),
@@ -276,6 +283,7 @@ impl Query {
         let is_final = from.time.is_some() && !from.is_join && random.one_in(2);
         let is_windowed = is_final || (from.time.is_some() && random.one_in(2));
         let window = is_windowed.then(|| window(random, &key_names, is_final));
+
         // The closing records must reach the windows, and their own stay open.
         let (our_filter, filter) = if is_final {
             let others = condition.as_deref().unwrap_or("1");
@@ -287,6 +295,7 @@ impl Query {
         } else {
             (where_clause(condition.clone()), where_clause(condition))
         };
+
         let (clause, windowed) =
             window.unwrap_or_else(|| (String::new(), "SELECT * FROM input".to_owned()));
         let (our_bounds, bounds) = if is_windowed {
@@ -311,6 +320,7 @@ impl Query {
             key_names.replace(',', " IS NOT NULL AND"),
             calls(&["a0".to_owned(), "a1".to_owned()], "COALESCE(SUM(#), 0)"),
         );
+
         let is_delayed = is_final || from.is_delayed;
         let emit = if is_final { "FINAL" } else { "CHANGES" };
         Self {
@@ -365,6 +375,7 @@ fn window(random: &mut Random, keys: &str, must_close: bool) -> (String, String)
         String::new()
     };
     let ms = random.pick(&[700, 2000, 9000]);
+
     match random.below(3) {
         0 => (
             format!("WINDOW TUMBLING (SIZE {ms} MILLISECONDS{grace})"),

@@ -132,6 +132,7 @@ impl<'a> Reader<'a> {
             .count();
         let (text, rest) = self.rest.split_at(length);
         let digits = text.strip_prefix('-').unwrap_or(text);
+
         if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])
             || !digits
                 .split('.')
@@ -139,6 +140,7 @@ impl<'a> Reader<'a> {
         {
             return Err(self.invalid());
         }
+
         let number = numeric::parse(text)?;
         // A short exponent can make a long number.
         self.elements += numeric::heap_bytes(&number) / 64;
@@ -161,6 +163,7 @@ impl<'a> Reader<'a> {
                 self.rest = rest;
                 return Ok(text);
             }
+
             let (next, length) = escape(self.rest).ok_or_else(|| self.invalid())?;
             if next == '\0' {
                 fail!(
@@ -168,6 +171,7 @@ impl<'a> Reader<'a> {
                     "\\u0000 cannot be converted to text"
                 );
             }
+
             text.push(next);
             self.rest = &self.rest[length..];
         }

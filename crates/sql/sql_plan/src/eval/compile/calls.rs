@@ -79,12 +79,14 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
         programs.push(program);
         arguments.push(argument);
     }
+
     let found = function
         .overload(&arguments)
         .map_err(|message| Error::new(message).at(call.at))?;
     let mut types = found.types;
     let mut runs = Vec::new();
     let mut lambdas = Vec::new();
+
     for (place, (program, expression)) in programs.into_iter().zip(&call.arguments).enumerate() {
         let Some(program) = program else {
             let Expression::Lambda { parameters, body } = expression else {
@@ -97,6 +99,7 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
             inner
                 .parameters
                 .extend(parameters.iter().cloned().zip(kinds));
+
             let body = compile(body, &inner)?;
             types
                 .bind_result_of(found.form.parameter(place), body.kind.as_ref())
@@ -107,12 +110,14 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
             });
             continue;
         };
+
         let wanted = types.wanted(found.form.parameter(place), program.kind.as_ref());
         runs.push(match wanted {
             Some(kind) if program.kind.is_some() => program.cast_to(&kind)?.run,
             _ => program.run,
         });
     }
+
     let kinds: Vec<Option<SqlType>> = arguments.into_iter().map(Argument::kind).collect();
     let result = found
         .form
@@ -139,6 +144,7 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
             scratch.budget.hold(&value)?;
             values.push(value);
         }
+
         // What fails in a function is NULL there, so that IFNULL around it can tell.
         let result = body(&mut crate::functions::Call {
             values: &values,

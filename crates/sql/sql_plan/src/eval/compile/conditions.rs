@@ -73,12 +73,14 @@ pub(super) fn comparison(
         );
         return Err(Error::new(message).at(at));
     };
+
     if !operators::comparable(operator, &left_kind, &right_kind) {
         let name = operators::name(operator);
         let message =
             format!("Cannot compare {left} ({left_kind}) to {right} ({right_kind}) with {name}.");
         return Err(Error::new(message).at(at));
     }
+
     // Text and dates are compared as moments.
     match (&left_kind, &right_kind) {
         (SqlType::String, kind) if kind.is_time() => left_program = left_program.cast_to(kind)?,
@@ -118,6 +120,7 @@ pub(super) fn is_in(value: &Expression, list: &[Expression], scope: &Scope<'_>) 
     let Some((_, mut programs)) = programs else {
         return Ok(literal(Some(SqlType::Boolean), Value::Boolean(false)));
     };
+
     let value = programs.remove(0);
     let (constant_list, list) = runs(programs);
     let constant = value.constant;
@@ -154,6 +157,7 @@ pub(super) fn like(
     if !text(&value) || !text(&pattern) {
         return Err(Error::new("Like condition must be between strings"));
     }
+
     let constant = value.constant && pattern.constant;
     let value = value.run;
     let pattern = pattern.run;
@@ -187,6 +191,7 @@ fn matches_like(
     scratch
         .budget
         .check(text.len() + 2 * pattern.len(), size_of::<char>())?;
+
     let mut parts = Vec::new();
     let mut characters = pattern.chars();
     while let Some(character) = characters.next() {
@@ -201,6 +206,7 @@ fn matches_like(
             _ => Part::Literal(character),
         });
     }
+
     let text: Vec<char> = text.chars().collect();
     // The place behind the last `%`, and where in the text it stopped.
     let mut place = 0_usize;
@@ -266,6 +272,7 @@ pub(super) fn case(
                 program
             }
         };
+
         let result = compile(&branch.result, scope)?;
         match (&kind, &result.kind) {
             (Some(known), Some(other)) if known != other => {
@@ -281,6 +288,7 @@ pub(super) fn case(
         }
         compiled.push((condition.run, result.run));
     }
+
     let otherwise = otherwise
         .map(|otherwise| compile(otherwise, scope))
         .transpose()?;
@@ -294,11 +302,13 @@ pub(super) fn case(
         }
         kind = Some(other.clone());
     }
+
     if kind.is_none() {
         return Err(Error::new(
             "Invalid Case expression. All case branches have NULL type",
         ));
     }
+
     let otherwise = otherwise.map(|program| program.run);
     let run = move |row: &[Value], scratch: &mut Scratch| {
         for (condition, result) in &compiled {

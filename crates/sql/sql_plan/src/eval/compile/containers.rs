@@ -19,6 +19,7 @@ pub(super) fn field(
             .map_or("null".to_owned(), |kind| kind.to_string());
         return Err(Error::new(format!("Expected STRUCT type, got: {kind}")).at(at));
     };
+
     let Some(place) = fields.iter().position(|field| field.name == name) else {
         let near = nearest(name, fields.iter().map(|field| field.name.as_str()));
         return Err(
@@ -27,6 +28,7 @@ pub(super) fn field(
                 .suggest(near),
         );
     };
+
     let kind = Some(fields[place].kind.clone());
     let run = program.run;
     let field = move |row: &[Value], scratch: &mut Scratch| match run(row, scratch)? {
@@ -56,6 +58,7 @@ pub(super) fn subscript(
                 else {
                     return Ok(Value::Null);
                 };
+
                 // The first is 1, the last is -1.
                 let place = match index {
                     1.. => usize::try_from(index - 1).ok(),
@@ -158,6 +161,7 @@ pub(super) fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Re
             "Map constructor cannot be empty. Please supply at least one key value pair.",
         ));
     }
+
     let (key_kind, keys) = alike(entries.iter().map(|(key, _)| key), scope)?
         .ok_or_else(|| all_null("a map", "keys", "key"))?;
     let (value_kind, values) = alike(entries.iter().map(|(_, value)| value), scope)?
@@ -196,18 +200,21 @@ pub(super) fn structure(fields: &[(String, Expression)], scope: &Scope<'_>) -> R
                 "Duplicate field names found in STRUCT: '{name}'"
             )));
         }
+
         let program = compile(value, scope)?;
         let Some(kind) = program.kind.clone() else {
             return Err(Error::new(format!(
                 "Cannot construct a struct with the NULL field {name}. Cast it to a type."
             )));
         };
+
         kinds.push(Field {
             name: name.clone(),
             kind,
         });
         programs.push(program);
     }
+
     let (constant, values) = elements(programs, "Error processing struct field");
     let structure = move |row: &[Value], scratch: &mut Scratch| {
         run_all(&values, row, scratch).map(Value::Struct)

@@ -115,6 +115,7 @@ fn shifted(
             "An interval can only be multiplied by an integer, and not by {count}."
         )));
     }
+
     let kind = match (&program.kind, interval) {
         (Some(SqlType::Date), Interval::Milliseconds(length)) if length % calendar::DAY_MS != 0 => {
             SqlType::Timestamp
@@ -128,6 +129,7 @@ fn shifted(
             );
         }
     };
+
     let program = program.cast_to(&kind)?;
     let constant = program.constant && factor.constant;
     let time = program.run;

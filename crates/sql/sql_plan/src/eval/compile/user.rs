@@ -45,10 +45,12 @@ impl Expansion {
                 names.join(" calls ")
             )));
         }
+
         if self.callers.is_empty() {
             inner.nodes = Arc::default();
         }
         inner.height += CALL_HEIGHT + height(body);
+
         let nodes = body.parts().len();
         if inner.nodes.fetch_add(nodes, Relaxed) + nodes > MAX_NODES || inner.height > MAX_HEIGHT {
             let name = &inner.callers[0].name;
@@ -96,6 +98,7 @@ pub(super) fn call(
     for (program, parameter) in programs.into_iter().zip(&definition.parameters) {
         runs.push(program.cast_to(&parameter.kind)?.run);
     }
+
     let body = compile_definition(
         definition,
         &Scope {
@@ -108,6 +111,7 @@ pub(super) fn call(
         ..error
     })?
     .run;
+
     let what = format!("Error in {}", function.name);
     let run = move |row: &[Value], scratch: &mut Scratch| {
         scratch.budget.check_turnover()?;
@@ -144,6 +148,7 @@ pub(crate) fn compile_definition(
             scope,
         );
     }
+
     let (Some(linker), Some(export)) = (
         scope.expansion.linker.get_or_init(new_linker),
         definition.export(),
@@ -153,6 +158,7 @@ pub(crate) fn compile_definition(
             definition.name
         )));
     };
+
     let function = linker.link(definition, export);
     let run = move |arguments: &[Value], scratch: &mut Scratch| {
         if arguments.iter().any(Value::is_null) {
@@ -185,6 +191,7 @@ pub(crate) fn compile_body(
             ..scope.clone()
         },
     )?;
+
     if let Some(kind) = program
         .kind
         .as_ref()

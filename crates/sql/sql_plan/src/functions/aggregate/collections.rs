@@ -23,6 +23,7 @@ pub(super) fn collect(kind: &SqlType, distinct: bool, limit: usize) -> Aggregati
             items.push(value);
         }
     };
+
     let undo: Step = Box::new(|state, arguments, _| {
         let mut items = items(state);
         if let Some(index) = items.iter().rposition(|item| is_same(item, &arguments[0])) {
@@ -75,6 +76,7 @@ pub(super) fn histogram() -> Aggregation {
         }
         Value::Map(entries.into())
     }
+
     let map = SqlType::map(SqlType::String, SqlType::Bigint);
     Aggregation {
         state: map.clone(),
@@ -116,6 +118,7 @@ pub(super) fn attr(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggreg
         }
         Value::Array(counts.into())
     }
+
     let kind = kinds[0].clone();
     Ok(Aggregation {
         state: SqlType::array(SqlType::Struct(
@@ -192,6 +195,7 @@ pub(super) fn by_order(
             return Err(format!("{name} must be 1 or greater"));
         }
     };
+
     let ignore_nulls = constants.last().and_then(Value::as_bool).unwrap_or(true);
     let sequence = |entry: &Value| {
         entry
@@ -209,6 +213,7 @@ pub(super) fn by_order(
         }
         Value::Array(entries.into())
     };
+
     let result = if many.is_some() {
         SqlType::array(kind.clone())
     } else {
@@ -283,6 +288,7 @@ pub(super) fn top(
                 .collect(),
         )
     };
+
     let order = move |left: &Value, right: &Value| {
         let key = |value: &Value| {
             if alone {
@@ -293,6 +299,7 @@ pub(super) fn top(
         };
         key(right).compare(&key(left)).unwrap_or(Ordering::Equal)
     };
+
     let insert = move |entries: &mut Vec<Value>, value: Value| {
         if distinct && entries.contains(&value) {
             return;

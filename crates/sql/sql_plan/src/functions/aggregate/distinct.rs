@@ -71,14 +71,17 @@ fn added(state: Value, mut entry: DistinctEntry<'_>) -> Value {
                     _ => None,
                 }
             });
+
         if let Some((index, earlier)) = known {
             entries.swap_remove(index);
             *count += earlier;
         }
+
         if value.is_null() || *count == 0 || (*count < 0 && !has_set) {
             return Value::Array(entries.into());
         }
     }
+
     entries.push(entry.to_value());
     Value::Array(entries.into())
 }
@@ -96,6 +99,7 @@ pub(super) fn count_distinct_exact(kinds: &[SqlType], _: &[Value]) -> Result<Agg
             1
         }
     };
+
     let entry = [
         field("VALUE", kinds[0].clone()),
         field("COUNT", SqlType::Bigint),

@@ -31,6 +31,7 @@ impl Aggregation {
         let (SqlType::Struct(fields), true) = (&self.state, are_integers) else {
             return self;
         };
+
         let sums = field(
             "SUMS",
             SqlType::array(SqlType::Decimal {
@@ -38,6 +39,7 @@ impl Aggregation {
                 scale: 0,
             }),
         );
+
         let width = fields.len();
         let state = SqlType::Struct(fields.iter().cloned().chain([sums]).collect());
         let usual = Arc::new(self);

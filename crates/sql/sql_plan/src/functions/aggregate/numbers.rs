@@ -34,6 +34,7 @@ fn combined(kind: &SqlType, sum: &Value, number: &Value, sign: i64) -> Result<Va
     if left.is_null() || right.is_null() {
         return Ok(left.clone());
     }
+
     Ok(match kind {
         SqlType::Bigint => {
             let left = left.as_i64().unwrap_or_default();
@@ -84,6 +85,7 @@ pub(super) fn sum(result: &SqlType, of_lists: bool) -> Aggregation {
         },
         other => other.clone(),
     };
+
     let step = |sign: i64| -> Step {
         let kind = kind.clone();
         Box::new(move |state, arguments, _| match &arguments[0] {
@@ -93,6 +95,7 @@ pub(super) fn sum(result: &SqlType, of_lists: bool) -> Aggregation {
             value => combined(&kind, &state, value, sign),
         })
     };
+
     let merged = kind.clone();
     let column = result.clone();
     Aggregation {
@@ -142,6 +145,7 @@ fn moments(
             .map(|value| value.as_f64().unwrap_or_default())
             .collect()
     };
+
     let structure =
         |numbers: Vec<f64>| Value::Struct(numbers.into_iter().map(Value::Float64).collect());
     let step = move |sign: f64| -> Step {
@@ -206,6 +210,7 @@ fn integer_average() -> Aggregation {
             .into(),
         )
     };
+
     let step = move |sign: i64| -> Step {
         Box::new(move |state, arguments, _| {
             Ok(match arguments[0].as_i64() {
@@ -214,6 +219,7 @@ fn integer_average() -> Aggregation {
             })
         })
     };
+
     let sum = SqlType::Decimal {
         precision: 2 * DIGITS_OF_COUNTS,
         scale: 0,

@@ -71,6 +71,7 @@ pub(crate) fn of_user(
             definition.name
         )));
     };
+
     let mut programs = Programs {
         steps: Vec::new(),
         casts: Vec::new(),
@@ -89,6 +90,7 @@ pub(crate) fn of_user(
             })?;
         programs.steps.push((*step, program));
     }
+
     for (kind, parameter) in kinds.iter().zip(&definition.parameters) {
         let from = kind.as_ref().unwrap_or(&parameter.kind);
         let to = &parameter.kind;
@@ -97,6 +99,7 @@ pub(crate) fn of_user(
                 .ok_or_else(|| Error::new(format!("Cast of {from} to {to} is not supported")))?,
         );
     }
+
     let programs = Arc::new(programs);
     let change = |step: &'static str| -> Step {
         let programs = Arc::clone(&programs);

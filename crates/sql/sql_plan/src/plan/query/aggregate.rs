@@ -49,6 +49,7 @@ pub(super) fn aggregated(
         });
         Expression::column(name)
     };
+
     let Grouping {
         expressions: group_by_expressions,
         schema: key_schema,
@@ -60,6 +61,7 @@ pub(super) fn aggregated(
         .map(|column| super::key_name(&require(column), 0))
         .collect();
     let mut functions = Vec::new();
+
     for call in &aggregates.calls {
         let mut call = call.clone();
         for (index, argument) in call.arguments.iter_mut().enumerate() {
@@ -69,6 +71,7 @@ pub(super) fn aggregated(
         }
         functions.push(Expression::Call(call));
     }
+
     let formats = stage.formats();
     let windowed = window.is_some();
     let first = &names.sources[0].source;
@@ -111,6 +114,7 @@ pub(super) fn aggregated(
             Step::StreamGroupBy(step)
         }
     };
+
     let step = AggregateStep {
         properties: StepProperties::new("Aggregate/Aggregate"),
         source: Box::new(grouped),
@@ -119,18 +123,21 @@ pub(super) fn aggregated(
         aggregation_functions: functions,
         window_expression: window.map(|window| format!(" {window}")),
     };
+
     let step = match (table, windowed) {
         (true, _) => Step::TableAggregate(step),
         (false, true) => Step::StreamWindowedAggregate(step),
         (false, false) => Step::StreamAggregate(step),
     };
     let mut columns = result_columns(&key_schema, aggregates);
+
     if windowed {
         columns.extend(WINDOW_BOUNDS.iter().map(|(name, kind)| Field {
             name: (*name).to_owned(),
             kind: kind.clone(),
         }));
     }
+
     Stage {
         step,
         columns,
@@ -179,6 +186,7 @@ pub(super) fn aggregated_by_operator(
     } else {
         0
     };
+
     let stage = Stage {
         columns: Vec::new(),
         ..input.finish()?

@@ -121,6 +121,7 @@ pub(super) fn grouped(
                 at: Location::default(),
             });
         }
+
         let name = key_name(&internal, keys.len());
         let kind = kind_of(&internal, &stage.columns, functions)?;
         key_schema.push(&name, kind, ColumnRole::Key);
@@ -237,6 +238,7 @@ fn groups(
     if expressions.is_empty() {
         return Err(Error::new("GROUP BY requires at least one expression"));
     }
+
     let resolve = |expression: &Expression| {
         if let Expression::Call(Call { name, .. }) = expression
             && ["TUMBLE", "HOP", "SESSION"].contains(&name.as_str())
@@ -244,6 +246,7 @@ fn groups(
         {
             return Err(Error::new(format!("GROUP BY {name}(...) is not supported.")).advise("Use a WINDOW clause, or FROM TUMBLE(TABLE source, DESCRIPTOR(time), size) GROUP BY window_end."));
         }
+
         let is_alias = selected
             .iter()
             .any(|it| it.named && Expression::column(&it.name) == *expression);
@@ -259,6 +262,7 @@ fn groups(
                 }
             })?;
         check_bounds(&resolved, query)?;
+
         let found = resolved
             .calls()
             .map(|call| call.name.clone())
@@ -304,6 +308,7 @@ fn check_covered(
     let uncovered: Vec<String> = uncovered
         .map(|column| names.shown(&column.expression))
         .collect();
+
     if !uncovered.is_empty() {
         return Err(Error::new(format!(
             "Non-aggregate SELECT expression(s) not part of GROUP BY: {}\nEither add the column(s) to the GROUP BY or remove \
@@ -311,6 +316,7 @@ fn check_covered(
             uncovered.join(", ")
         )));
     }
+
     let uncovered: Vec<String> = having
         .into_iter()
         .flat_map(missing)
@@ -392,6 +398,7 @@ fn projected_group(
             names.shown(expression)
         }));
     }
+
     let columns: Vec<SelectedColumn> = selected
         .iter()
         .map(|it| SelectedColumn {
@@ -399,6 +406,7 @@ fn projected_group(
             ..it.clone()
         })
         .collect();
+
     let by_name = Key {
         origin: KeyOrigin::GroupBy,
         columns: key
@@ -445,12 +453,14 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage, is_own_format: bool)
                 "The aggregation function{plural} {names} cannot be applied to a table source, only to a stream source.")).advise("Without the others, MIN, MAX, TOPK and TOPKDISTINCT can."));
         }
     }
+
     let nested = |kind: &SqlType| {
         matches!(
             kind,
             SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)
         )
     };
+
     if !is_own_format
         && stage.value_format.format == Format::Delimited
         && aggregates.kinds.iter().any(|kind| nested(&kind.state))
@@ -478,6 +488,7 @@ fn check_window(window: &Window) -> Result<()> {
             )));
         }
     }
+
     let (size, advance) = match window.shape {
         WindowShape::Tumbling { size } => (size.milliseconds(), size.milliseconds()),
         WindowShape::Hopping { size, advance } => (size.milliseconds(), advance.milliseconds()),
@@ -488,6 +499,7 @@ fn check_window(window: &Window) -> Result<()> {
             "Window size must be larger than zero, but is {size} ms."
         )));
     }
+
     if !(1..=size).contains(&advance) {
         return Err(Error::new(format!(
             "Window advancement interval should be more than zero and less than window duration which is {size} ms, but \

@@ -51,6 +51,7 @@ impl<'a> OperatorInput<'a> {
             ))
             .advise("Use one of its entries."));
         }
+
         if let Some(index) = self
             .selected
             .iter()
@@ -58,6 +59,7 @@ impl<'a> OperatorInput<'a> {
         {
             return Ok(index);
         }
+
         let name = format!("KSQL_{}_{}", self.context, self.columns.len());
         self.selected.push(SelectExpression {
             expression: expression.clone(),
@@ -112,6 +114,7 @@ impl<'a> OperatorInput<'a> {
                     name: own.name.clone(),
                 })
             };
+
             let Some(selected) = self
                 .selected
                 .iter()
@@ -120,6 +123,7 @@ impl<'a> OperatorInput<'a> {
             else {
                 return;
             };
+
             self.selected = selected;
             self.stage.step = (*select.source).clone();
         }
@@ -133,6 +137,7 @@ impl<'a> OperatorInput<'a> {
             )
             .advise("Read a windowed table in a subquery: FROM (SELECT * FROM name)."));
         }
+
         self.absorb_projections();
         let stage = selecting(
             self.stage,

@@ -101,6 +101,7 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
             names,
             functions,
         };
+
         let right = Side::of(&names.sources[index + 1], names, "Right");
         clause.check_conditions(&left, &right, &criteria.1)?;
         let kinds = (left.stage.kind, right.stage.kind);
@@ -110,12 +111,14 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
                 kinds.0, kinds.1
             )));
         }
+
         if kinds == (SourceKind::Stream, SourceKind::Stream)
             && (join.within.is_none() || !criteria.1.is_empty())
         {
             left = clause.stream_join(left, right, &criteria.0, &criteria.1)?;
             continue;
         }
+
         let matching = matching(&clause, &left, &right, criteria)?;
         origin = if matching.is_foreign {
             KeyOrigin::ForeignKey
@@ -127,6 +130,7 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
             None => clause.plan(left, right, &matching)?,
         };
     }
+
     // A query around this one takes a selected key column for the key, so there it must never be NULL in place of it.
     let is_viable = |expression: &Expression| match expression {
         Expression::Column {
@@ -135,6 +139,7 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
         } => names.depth == 0 || !can_be_absent(source, query, names),
         other => matches!(other, Expression::Column { .. }),
     };
+
     let columns = left
         .key
         .into_iter()
@@ -156,12 +161,14 @@ fn filters(query: &Query, names: &Names, index: usize) -> Result<Vec<Expression>
     let Some(filter) = query.filter.as_ref().filter(|_| is_inner) else {
         return Ok(Vec::new());
     };
+
     let filter = with_times(&names.qualified(filter, "WHERE", &[])?)?;
     let is_known = |source: &String| {
         names.sources[..=index + 1]
             .iter()
             .any(|alias| alias.name == *source)
     };
+
     // A function without arguments reads the clock or is random.
     let is_usable = |it: &&Expression| {
         sources_of(it).iter().all(is_known) && it.calls().all(|call| !call.arguments.is_empty())
@@ -255,6 +262,7 @@ impl Clause<'_> {
             .chain(&right_columns)
             .cloned()
             .collect();
+
         let synthetic = NameGenerator::new(self.names).next("ROWKEY");
         let equal: Vec<Vec<Expression>> = keys
             .iter()
@@ -269,6 +277,7 @@ impl Clause<'_> {
                 }
             )
         };
+
         let has_columns = equal
             .iter()
             .all(|equal| equal.iter().any(|it| is_column(&it)));
@@ -279,12 +288,14 @@ impl Clause<'_> {
                 .map(|column| key_name(&self.names.internal(column), 0)),
             _ => None,
         };
+
         let key_name = key_name.unwrap_or_else(|| synthetic.clone());
         let left_value = self.key_value(keys, |criteria| &criteria.left);
         let kind = kind_of(&left_value, &columns, self.functions)?;
         if crate::catalogue::has_map(&kind) {
             return Err(crate::catalogue::map_key(&key_name, &kind));
         }
+
         let old_key = left.key.clone();
         let left = if *is_foreign {
             left.stage
@@ -293,6 +304,7 @@ impl Clause<'_> {
         };
         let right = self.keyed(right, keys, "Right", |criteria| &criteria.right);
         let step = self.step(&left, right, matching, key_name.clone());
+
         if !is_foreign && key_name == synthetic {
             columns.retain(|column| column.name != synthetic);
             columns.push(Field {
@@ -300,6 +312,7 @@ impl Clause<'_> {
                 kind,
             });
         }
+
         let stage = Stage {
             step,
             columns,
@@ -336,12 +349,14 @@ impl Clause<'_> {
                 }
             }
         };
+
         if keys.len() > 1
             && !is_foreign
             && matches!(result.stage.key_format.format, Format::Kafka | Format::None)
         {
             result.stage.key_format = FormatInfo::plain(Format::Json);
         }
+
         Ok(Side {
             stage: self.matched(result.stage, others, &right_columns),
             ..result
@@ -403,6 +418,7 @@ impl Clause<'_> {
             }
             _ => self.key_value(keys, of),
         };
+
         let prefix = if keys.len() == 1 {
             ""
         } else {
@@ -428,6 +444,7 @@ impl Clause<'_> {
             (SourceKind::Stream, JoinKind::Right) => self.names.internal(&criteria.right),
             (SourceKind::Stream, _) => self.names.internal(&criteria.left),
         };
+
         let parts: Vec<Expression> = keys.iter().zip(field_names(keys)).map(part).collect();
         let column = |(index, equal)| KeyColumn {
             name: key_name(&parts[index], index),
@@ -459,6 +476,7 @@ impl Clause<'_> {
                 stage.formats()
             }
         };
+
         let right_internal_formats = formats(&right);
         let left_source = Box::new(left.step.clone());
         let right_source = Box::new(right.step);
@@ -477,6 +495,7 @@ impl Clause<'_> {
                 grace_millis: within.grace.map(|grace| span(grace.milliseconds())),
             });
         }
+
         if matching.is_foreign {
             let foreign_key = self.key_value(&matching.keys, |criteria| &criteria.left);
             return Step::ForeignKeyJoin(ForeignKeyJoinStep {
@@ -490,6 +509,7 @@ impl Clause<'_> {
                 right_source,
             });
         }
+
         let internal_formats = (left.kind == SourceKind::Stream).then(|| formats(left));
         let step = TableJoinStep {
             properties,
@@ -499,6 +519,7 @@ impl Clause<'_> {
             left_source,
             right_source,
         };
+
         if left.kind == SourceKind::Stream {
             Step::StreamTableJoin(step)
         } else {

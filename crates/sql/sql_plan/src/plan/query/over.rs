@@ -45,24 +45,28 @@ pub(super) fn with_window_functions(
                     it.descending || !is_event_time(&names.internal(&it.value), &stage.step)
                 })
             };
+
             if over.function.name != "ROW_NUMBER"
                 && stage.kind == SourceKind::Stream
                 && !is_ranking()
             {
                 return None;
             }
+
             // The queries that read a view will give the limit.
             let limit = limits
                 .min()
                 .or((names.options.is_view && is_ranking()).then_some(2))?;
             Some((column.expression.clone(), limit))
         };
+
         let mut calls: Vec<Expression> = Vec::new();
         for part in selected.iter().flat_map(|column| column.expression.parts()) {
             if Over::is(part) && !calls.contains(part) {
                 calls.push(part.clone());
             }
         }
+
         // Other functions must see the rows that a limit removes, so it comes last.
         let ranking = selected.iter().find_map(limit_of);
         let limit = ranking
@@ -72,6 +76,7 @@ pub(super) fn with_window_functions(
         calls.retain(|call| {
             limit.is_some() || ranking.as_ref().is_none_or(|(ranking, _)| ranking != call)
         });
+
         let Some(Over { window, .. }) = calls.first().and_then(Over::of) else {
             break;
         };
@@ -81,6 +86,7 @@ pub(super) fn with_window_functions(
                     && it.window.order_by == window.order_by
             })
         });
+
         let outputs: Vec<String> = (0..calls.len())
             .map(|index| format!("KSQL_OVER_{number}_{index}"))
             .collect();
@@ -93,6 +99,7 @@ pub(super) fn with_window_functions(
             };
             column.expression = column.expression.rewrite(&mut result);
         }
+
         let calls: Vec<Over> = calls
             .iter()
             .filter_map(|call| Over::of(&names.internal(call)))
@@ -106,6 +113,7 @@ pub(super) fn with_window_functions(
                 .iter()
                 .flat_map(|call| call.function.arguments.clone()),
         );
+
         let read: Vec<&str> = read.iter().flat_map(Expression::column_names).collect();
         let context = format!("Over{number}");
         let mut input =
@@ -126,6 +134,7 @@ pub(super) fn with_window_functions(
         if !operator.reads_table && operator.window.is_none() {
             operator.retention_ms = names.options.retention_ms;
         }
+
         if operator.is_table {
             let mut columns: Vec<Vec<Expression>> = window
                 .partition_by
@@ -148,11 +157,13 @@ pub(super) fn with_window_functions(
             } else if limit > Some(1) || columns.is_empty() {
                 columns.push(vec![Expression::column(&outputs[0])]);
             }
+
             *key = Key {
                 origin: KeyOrigin::PartitionBy,
                 columns,
             };
         }
+
         let outputs = outputs
             .into_iter()
             .zip(kinds)
@@ -196,11 +207,13 @@ fn ranked(
             "The limit of {name} must be from 1 to {MAX_TOP_N}, and not {limit}."
         )));
     };
+
     let Some((first, others)) = window.order_by.split_first() else {
         return Err(Error::new(format!(
             "{name} needs ORDER BY in its OVER clause."
         )));
     };
+
     if super::times::is_processing_time(&first.value) {
         return needs_event_time("Deduplication", &first.value);
     }
@@ -222,6 +235,7 @@ fn ranked(
             ..operator
         });
     }
+
     let is_deduplication = count == 1
         && !operator.reads_table
         && operator.window.is_none()
@@ -239,6 +253,7 @@ fn ranked(
             ..operator
         });
     }
+
     operator.order = sort_columns(input, &window.order_by)?;
     operator.is_table = operator.window.is_none() || names.options.wants_table;
     operator.is_keyed = operator.window.is_none()
@@ -286,6 +301,7 @@ fn running(
         expressions.push(Expression::Call(call));
         kinds.push(kind);
     }
+
     let Over { function, window } = &calls[0];
     let what = format!("{} OVER", function.name);
     let is_stream = input.stage.kind == SourceKind::Stream;
@@ -317,6 +333,7 @@ fn running(
             )));
         }
     };
+
     let operator = input.operator(OperatorKind::Over(frames), &window.partition_by)?;
     Ok((
         Operator {
@@ -342,6 +359,7 @@ fn window_function(
             "RANGE with a distance needs exactly one key in ORDER BY.",
         ));
     }
+
     let refusal = match (over.function.name.as_str(), &over.function.arguments[..]) {
         ("ROW_NUMBER", []) => {
             (call.name, frame) = ("COUNT".to_owned(), Frame { is_range: false, preceding: None });
@@ -363,6 +381,7 @@ fn window_function(
                     rest[0]
                 )));
             };
+
             let default = rest.get(1).unwrap_or(&Expression::Null);
             let mut kind = kind_of(value, columns, functions)?;
             if let Some(other) =
@@ -371,6 +390,7 @@ fn window_function(
                 let message = format!("The default of LAG has the type {other}, and its value {kind}.");
                 kind = widened(&kind, &other).ok_or_else(|| Error::new(message).advise("Use CAST."))?;
             }
+
             call.arguments = [value, default]
                 .map(|it| Expression::Cast { value: Box::new(it.clone()), kind: kind.clone() })
                 .into();
@@ -386,12 +406,14 @@ fn window_function(
             Expression::Call(call.clone())
         )),
     };
+
     if let Some(message) = refusal {
         return Err(Error::new(message));
     }
     if call.arguments.is_empty() {
         call.arguments.push(Expression::Integer(1));
     }
+
     let kind = aggregation(&call, columns, functions)?.0.result;
     Ok((call, frame, kind))
 }
@@ -413,6 +435,7 @@ pub(super) fn behind_groups(query: &Query, functions: &Functions) -> Option<Quer
             ) => name == own && (source == other || source.is_none() || other.is_none()),
             _ => known == part && part.has_column(),
         };
+
         let index = values.iter().position(is_same).or_else(|| {
             (is_aggregate(part, functions) || matches!(part, Expression::Column { .. })).then(
                 || {
@@ -423,6 +446,7 @@ pub(super) fn behind_groups(query: &Query, functions: &Functions) -> Option<Quer
         });
         index.map(|index| Expression::column(name(index)))
     };
+
     let mut select = query.select.clone();
     for item in &mut select {
         let SelectItem::Expression { value, alias, .. } = item else {
@@ -433,6 +457,7 @@ pub(super) fn behind_groups(query: &Query, functions: &Functions) -> Option<Quer
         }
         *value = value.rewrite(&mut column);
     }
+
     let item = |(index, value)| SelectItem::Expression {
         value,
         alias: Some(name(index)),

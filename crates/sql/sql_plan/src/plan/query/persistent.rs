@@ -25,12 +25,14 @@ pub(in crate::plan) fn create_as(
             "CREATE {kind} AS SELECT statements don't support LIMIT clause."
         )));
     }
+
     let query = with_constant_key(planner.catalogue.without_views(&create.query)?, planner);
     let options = QueryOptions {
         wants_table: kind == SourceKind::Table,
         ..QueryOptions::new(planner.settings)?
     };
     let outcome = result(planner, &query, Some(&create.name), 0, options)?;
+
     if outcome.stage.kind != kind {
         let produced = outcome.stage.kind;
         return Err(Error::new(format!(
@@ -38,6 +40,7 @@ pub(in crate::plan) fn create_as(
              statement instead."
         )));
     }
+
     let Outcome { stage, schema, .. } = outcome;
     let no_key = schema.key().next().is_none();
     let has_operator = stage.step.has_operator();
@@ -52,6 +55,7 @@ pub(in crate::plan) fn create_as(
             "Key format specified for stream without key columns.",
         ));
     }
+
     let inherited = if stage.key_format.format == Format::None && !no_key {
         planner
             .settings
@@ -60,6 +64,7 @@ pub(in crate::plan) fn create_as(
     } else {
         stage.key_format.inherited()
     };
+
     // The planner has chosen the key of an operator's result, so it also finds a format that can hold it.
     let is_unfit = has_operator
         && inherited
@@ -83,17 +88,20 @@ pub(in crate::plan) fn create_as(
         SourceProperties::with_options(&create.properties, "key", format)?
             .with_key_name(&create.name)
     };
+
     let value_format = properties
         .value_format
         .clone()
         .unwrap_or_else(|| stage.value_format.inherited());
     let value_format = SourceProperties::with_options(&create.properties, "value", value_format)?;
     check_wrapping(&properties, value_format.format, &schema)?;
+
     let feature = properties
         .value_feature
         .or(planner.settings.wrapping(value_format.format, &schema));
     let formats = Formats::new(key_format, value_format, &schema, feature);
     formats.check(&schema)?;
+
     let formats = formats.continuing(
         planner
             .catalogue
@@ -121,6 +129,7 @@ pub(in crate::plan) fn create_as(
         is_source: false,
         derived: true,
     };
+
     let sink = SinkStep {
         properties: StepProperties::new(&create.name),
         source: Box::new(stage.step),
@@ -128,6 +137,7 @@ pub(in crate::plan) fn create_as(
         topic_name,
         timestamp_column,
     };
+
     let (prefix, sink, command) = match kind {
         SourceKind::Stream => (
             "CSAS",
@@ -140,6 +150,7 @@ pub(in crate::plan) fn create_as(
             DdlCommand::CreateTable(command),
         ),
     };
+
     let plan = QueryPlan {
         sources: query.sources(),
         sink: create.name.clone(),
@@ -188,21 +199,25 @@ pub(in crate::plan) fn insert_into(
             .at(location)
             .hint(planner.catalogue.near(target)));
     };
+
     if sink.kind == SourceKind::Table {
         let message =
             format!("INSERT INTO can only be used to insert into a stream. {target} is a table.");
         return Err(Error::new(message));
     }
+
     if sink.read_only {
         return Err(Error::new(format!(
             "Cannot insert into read-only stream: {target}"
         )));
     }
+
     if query.limit.is_some() {
         return Err(Error::new(
             "INSERT INTO ... SELECT statements don't support LIMIT clause.",
         ));
     }
+
     let query = &planner.catalogue.without_views(query)?;
     let mut outcome = result(
         planner,
@@ -211,16 +226,19 @@ pub(in crate::plan) fn insert_into(
         0,
         QueryOptions::new(planner.settings)?,
     )?;
+
     if outcome.stage.kind == SourceKind::Table {
         return Err(Error::new(format!(
             "Incompatible data sink and query result. Data sink ({target}) type is KSTREAM but select query result is KTABLE."
         )));
     }
+
     if outcome.stage.window.map(|window| window.kind) != sink.window.map(|window| window.kind) {
         return Err(Error::new(format!(
             "Into can't change windowing: the result and {target} have different windows."
         )));
     }
+
     if sink
         .schema
         .headers()
@@ -233,12 +251,14 @@ pub(in crate::plan) fn insert_into(
             "Select only its other columns. Each row keeps the headers of its source record.",
         ));
     }
+
     if !convert(&mut outcome, &sink.schema) {
         return Err(Error::new(format!(
             "Incompatible schema between results and sink.\nResult schema is {}\nSink schema is {}",
             outcome.schema, sink.schema
         )));
     }
+
     let id = properties
         .iter()
         .find(|property| property.name == "QUERY_ID")
@@ -247,6 +267,7 @@ pub(in crate::plan) fn insert_into(
             other => other.to_string().to_uppercase(),
         });
     id.as_deref().map_or(Ok(()), check_query_id)?;
+
     let step = SinkStep {
         properties: StepProperties::new(target),
         source: Box::new(outcome.stage.step),
@@ -270,11 +291,13 @@ fn convert(outcome: &mut Outcome, sink: &Schema) -> bool {
     let (found, Some(select)) = (&outcome.schema, projection(&mut outcome.stage.step)) else {
         return false;
     };
+
     let has_same_keys =
         found.key().count() == sink.key().count() && found.key().zip(sink.key()).all(is_same);
     if !has_same_keys || found.value().count() != sink.value().count() {
         return false;
     }
+
     for (selected, (found, wanted)) in select
         .select_expressions
         .iter_mut()
@@ -323,6 +346,7 @@ fn check_query_id(id: &str) -> Result<()> {
             "Query IDs must not start with a reserved query ID prefix ({prefixes}). Got '{id}'."
         )));
     }
+
     if id.is_empty()
         || !id
             .chars()

@@ -31,12 +31,14 @@ pub(super) fn projected(
         let scope = Scope::new(&stage.columns, functions).in_select();
         kinds.push(kind_in(&scope, &names.internal(&column.expression))?);
     }
+
     let Some(sink) = sink else {
         return without_sink(stage, context, selected, kinds, key, names);
     };
     let mut schema = Schema::default();
     let mut taken: Vec<usize> = Vec::new();
     let mut missing: Vec<&Vec<Expression>> = Vec::new();
+
     for viable in &key.columns {
         let indexes = |wanted: &Expression| -> Vec<usize> {
             selected
@@ -46,6 +48,7 @@ pub(super) fn projected(
                 .map(|(index, _)| index)
                 .collect()
         };
+
         let Some(found) = viable
             .iter()
             .map(indexes)
@@ -54,6 +57,7 @@ pub(super) fn projected(
             missing.push(viable);
             continue;
         };
+
         if found.len() > 1 {
             let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
                           value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
@@ -79,6 +83,7 @@ pub(super) fn projected(
                 )
             }));
         }
+
         taken.push(found[0]);
         schema.push(
             &selected[found[0]].name,
@@ -86,6 +91,7 @@ pub(super) fn projected(
             ColumnRole::Key,
         );
     }
+
     if !missing.is_empty() {
         return Err(missing_key(key, &missing, names, sink, &shown));
     }
@@ -104,6 +110,7 @@ pub(super) fn projected(
             name: column.name.clone(),
         });
     }
+
     if select_expressions.is_empty() {
         return Err(Error::new("The projection contains no value columns."));
     }
@@ -134,6 +141,7 @@ fn with_selected_key(
     if !(is_keyless || (is_optional && stage.step.has_operator())) {
         return (stage, key.clone());
     }
+
     let is_selected = |wanted: &&Expression| {
         selected
             .iter()
@@ -141,6 +149,7 @@ fn with_selected_key(
             .count()
             == 1
     };
+
     let found: Option<Vec<&Expression>> = key
         .columns
         .iter()
@@ -150,6 +159,7 @@ fn with_selected_key(
         .filter(|found| found.len() < selected.len())
         .unwrap_or_default();
     found.dedup();
+
     let stage = match (is_keyless, found.is_empty()) {
         (true, false) => super::join::with_key(
             stage,
@@ -237,6 +247,7 @@ fn without_sink(
             );
             return Err(Error::new(message).advise("Sort by one of its elements or fields."));
         }
+
         add_column(&mut schema, &column.name, kind)?;
         let index = key
             .columns
@@ -247,12 +258,14 @@ fn without_sink(
                 .map(KeyPart::Column)
                 .or_else(|| window_bound(&column.expression, names)),
         );
+
         let expression = names.internal(&column.expression);
         select_expressions.push(SelectExpression {
             expression,
             name: column.name.clone(),
         });
     }
+
     let key_name = |index: usize| match key_parts
         .iter()
         .position(|part| *part == Some(KeyPart::Column(index)))
@@ -260,6 +273,7 @@ fn without_sink(
         Some(position) => selected[position].name.clone(),
         None => format!("{HIDDEN_KEY}{index}"),
     };
+
     let key_names = (0..key.columns.len())
         .filter(|_| names.depth > 0)
         .map(key_name)
@@ -280,6 +294,7 @@ fn window_bound(selected: &Expression, names: &Names) -> Option<KeyPart> {
     let Expression::Column { source, name, .. } = selected else {
         return None;
     };
+
     // The bounds of the query's own window have no source.
     let alias = names
         .sources
@@ -326,6 +341,7 @@ pub(super) fn missing_key(
         );
         return Error::new(message).advise(hint);
     }
+
     if missing
         .iter()
         .map(name)
@@ -334,6 +350,7 @@ pub(super) fn missing_key(
         return Error::new(format!("The key of {} has a column that only QUALIFY names.", quoted(sink)))
 .advise("Select the columns of PARTITION BY, and the rank with an alias: ROW_NUMBER() OVER (...) AS place.");
     }
+
     if key.origin == KeyOrigin::ForeignKey {
         let columns = if missing.len() == 1 {
             "column"
@@ -351,12 +368,14 @@ pub(super) fn missing_key(
                 .join(", ")
         ));
     }
+
     let what = match key.origin {
         KeyOrigin::Source => "key column",
         KeyOrigin::PartitionBy => "partitioning expression",
         KeyOrigin::GroupBy => "grouping expression",
         KeyOrigin::Join | KeyOrigin::ForeignKey => "join expression",
     };
+
     // A join can have several expressions for one key column; the others have one for each.
     let join = key.origin == KeyOrigin::Join && key.columns.len() == 1;
     let wanted: Vec<String> = match key.origin {

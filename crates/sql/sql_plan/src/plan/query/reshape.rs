@@ -23,10 +23,12 @@ pub(super) fn partitioned(
             "Implicit repartitioning of windowed sources is not supported.",
         ));
     }
+
     if stage.kind == SourceKind::Table {
         let message = "Cannot repartition a TABLE source. PARTITION BY is not supported on tables.";
         return Err(Error::new(message).advise("Use GROUP BY to get a table with another key."));
     }
+
     let nulls = partition_by
         .iter()
         .filter(|expression| matches!(expression, Expression::Null))
@@ -36,6 +38,7 @@ pub(super) fn partitioned(
             "Cannot PARTITION BY multiple columns including NULL",
         ));
     }
+
     let mut keys = Vec::new();
     let mut generated = NameGenerator::new(names);
     let mut key_expressions = Vec::new();
@@ -52,6 +55,7 @@ pub(super) fn partitioned(
                     kind,
                 });
             }
+
             let is_column = matches!(internal, Expression::Column { .. });
             keys.push((
                 resolved,
@@ -64,6 +68,7 @@ pub(super) fn partitioned(
         }
         key_expressions.push(internal);
     }
+
     let step = Step::StreamSelectKey(SelectKeyStep {
         properties: StepProperties::new("PartitionBy"),
         source: Box::new(stage.step),
@@ -95,6 +100,7 @@ pub(super) fn exploded(
     {
         return Ok(stage);
     }
+
     if query.group_by.is_some()
         || selected
             .iter()
@@ -104,11 +110,13 @@ pub(super) fn exploded(
             "Table functions cannot be used with aggregations.",
         ));
     }
+
     if stage.kind == SourceKind::Table {
         return Err(Error::new(
             "Table source is not supported with table functions",
         ));
     }
+
     for part in selected.iter().flat_map(|column| column.expression.parts()) {
         if !is_table(part) && !matches!(part, Expression::Case { operand: None, .. }) {
             continue;
@@ -126,6 +134,7 @@ pub(super) fn exploded(
         };
         return Err(Error::new(message).advise("Call the inner function in a subquery."));
     }
+
     let mut table_functions: Vec<Expression> = Vec::new();
     let mut columns = stage.columns.clone();
     for column in selected {
@@ -143,6 +152,7 @@ pub(super) fn exploded(
             Ok(Some(Expression::column(name)))
         })?;
     }
+
     let step = Step::StreamFlatMap(FlatMapStep {
         properties: StepProperties::new("FlatMap"),
         source: Box::new(stage.step),

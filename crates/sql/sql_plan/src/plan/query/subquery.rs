@@ -38,6 +38,7 @@ pub(super) fn planned(
             "Subqueries can be nested at most {MAX_DEPTH} deep."
         )));
     }
+
     // The columns of a union are matched by position.
     let options = &QueryOptions {
         read: options.read.clone().filter(|_| queries.len() == 1),
@@ -60,12 +61,14 @@ pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
     if is_plain_stream && rows.key.iter().any(|name| name.starts_with(HIDDEN_KEY)) {
         rows = with_key(rows, Vec::new());
     }
+
     let Rows {
         mut stage,
         key,
         key_parts,
     } = rows;
     stage.step.prefix_names(&format!("Sub{}/", index + 1));
+
     let mut schema = Schema::default();
     for name in &key {
         let column = stage.columns.iter().find(|column| column.name == *name);
@@ -75,6 +78,7 @@ pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
             ColumnRole::Key,
         );
     }
+
     for column in stage
         .columns
         .iter()
@@ -82,6 +86,7 @@ pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
     {
         schema.push(&column.name, column.kind.clone(), ColumnRole::Value);
     }
+
     let source = Source {
         name: name.to_owned(),
         kind: stage.kind,
@@ -93,6 +98,7 @@ pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
         read_only: true,
         derived: true,
     };
+
     let subquery = Subquery {
         step: stage.step,
         columns: stage.columns,
@@ -117,15 +123,18 @@ fn rows(
                 .advise("Put LIMIT at the end of the outermost query."),
         );
     }
+
     let mut grouped = with_one_group(query, planner.functions);
     if options.is_final && query.window.is_some() {
         grouped.emit = Some(Emit::Final);
     }
+
     let mut outcome = result(planner, &grouped, None, depth, options.clone())?;
     let is_total = query.group_by.is_none() && grouped.group_by.is_some() && query.window.is_none();
     if let Some(select) = projection(&mut outcome.stage.step).filter(|_| is_total) {
         select.properties.query_context.push_str(TOTAL);
     }
+
     let key = projection(&mut outcome.stage.step).map(|select| select.key_column_names.clone());
     Ok(Rows {
         stage: outcome.stage,

@@ -75,6 +75,7 @@ pub(super) fn time_of(expression: &Expression, times: &[TimeColumn]) -> Option<T
         },
         _ => return None,
     };
+
     let time = time_of(base, times)?;
     let shifted = |distance: i64| {
         distance
@@ -236,9 +237,11 @@ fn of_operator(
             TimeColumn::new(last, from(0), Some(step)),
         ]);
     }
+
     let (Some((bound, _)), Step::StreamSelect(input)) = (operator.window, input) else {
         return Some(times);
     };
+
     // The results get the last timestamp that a row of their window can have.
     let column = |index: usize| Expression::column(&input.select_expressions[index].name);
     let bound = time_of(&column(bound), &times)?;
@@ -249,6 +252,7 @@ fn of_operator(
             time.earliest -= bound.latest - bound.earliest;
         }
     }
+
     if !matches!(operator.kind, OperatorKind::Aggregate) {
         return Some(times);
     }

@@ -16,6 +16,7 @@ pub(in crate::plan) fn transient(
 ) -> Result<TransientPlan> {
     let query = with_one_group(&planner.catalogue.without_views(query)?, planner.functions);
     let query = behind_groups(&query, planner.functions).unwrap_or(query);
+
     // The state of a pull query ends with it.
     let options = if query.emit.is_none() {
         QueryOptions {
@@ -25,6 +26,7 @@ pub(in crate::plan) fn transient(
     } else {
         QueryOptions::new(planner.settings)?
     };
+
     let mut names = names(planner, &query, 0, options)?;
     names.shows_windows = true;
     let kind = names.sources[0].source.kind;
@@ -40,6 +42,7 @@ pub(in crate::plan) fn transient(
             Arc::make_mut(source).kind = SourceKind::Stream;
         }
     }
+
     let outcome = planned(planner, &query, &names, None)?;
     let is_table =
         outcome.stage.kind == SourceKind::Table || (kind == SourceKind::Table && !query.has_over());
@@ -63,6 +66,7 @@ pub(in crate::plan) fn view(planner: &Planner<'_>, query: &Query) -> Result<Tran
     let sources = query.sources();
     let rows = subquery::planned(planner, &[query], 1, &options)?;
     let mut schema = Schema::default();
+
     for column in rows.stage.columns {
         let role = if rows.key.contains(&column.name) {
             ColumnRole::Key
@@ -71,6 +75,7 @@ pub(in crate::plan) fn view(planner: &Planner<'_>, query: &Query) -> Result<Tran
         };
         schema.push(column.name, column.kind, role);
     }
+
     let is_table = rows.stage.kind == SourceKind::Table;
     Ok(TransientPlan {
         schema,

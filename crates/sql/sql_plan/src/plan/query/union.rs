@@ -27,6 +27,7 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
         .filter(|(index, _)| has_key && !key.contains(&columns[*index].name));
     let mut first = None;
     let mut steps = Vec::new();
+
     for (number, mut branch) in branches.into_iter().enumerate() {
         let old_key = std::mem::take(&mut branch.key);
         convert(&mut branch.stage, &columns);
@@ -36,6 +37,7 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
             if !has_key {
                 parts = vec![as_text(&old_key)];
             }
+
             let hidden = Expression::Integer(i32::try_from(number).unwrap_or(i32::MAX));
             parts.push(
                 constant
@@ -49,10 +51,12 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
                 key_expressions: parts,
             });
         }
+
         step.prefix_names(&format!("Part{}/", number + 1));
         steps.push(step);
         first.get_or_insert(branch.stage);
     }
+
     let Some(first) = first else {
         return Err(Error::new("UNION ALL needs two queries."));
     };
@@ -62,6 +66,7 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
         columns,
         ..first
     };
+
     if !is_table {
         // The inputs can be partitioned in different ways, so even the old key counts as a new one.
         return Ok(with_key(
@@ -73,6 +78,7 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
             key,
         ));
     }
+
     if !has_key {
         key.push(format!("{HIDDEN_KEY}0"));
     }
@@ -82,6 +88,7 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
     if stage.key_format.format == Format::Kafka {
         stage.key_format = FormatInfo::plain(Format::Json);
     }
+
     let select_expressions = super::project::unchanged(&stage.columns);
     let stage =
         super::project::selecting(stage, "UnionAll/Project", key.clone(), select_expressions);
@@ -118,6 +125,7 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
                 "Put the UNION ALL into a subquery, and WINDOW into the query around it.",
             );
         }
+
         if stage.kind != first.kind {
             let message = format!(
                 "UNION ALL cannot combine a {} with a {}.",
@@ -128,6 +136,7 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
                 "Make a table of the stream with GROUP BY, or read the table's topic with CREATE STREAM.",
             );
         }
+
         if stage.columns.len() != columns.len() {
             let wanted = columns.len();
             let found = stage.columns.len();
@@ -136,6 +145,7 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
             );
             return refused(message, "Fill missing columns with CAST(NULL AS type).");
         }
+
         for (column, other) in columns
             .iter_mut()
             .zip(&stage.columns)
@@ -172,6 +182,7 @@ fn shared_key(branches: &[Rows], columns: &[Field]) -> Option<Vec<usize>> {
         };
         rows.key.iter().map(position).collect()
     };
+
     let first = positions(&branches[0])?;
     branches
         .iter()

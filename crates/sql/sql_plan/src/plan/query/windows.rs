@@ -36,10 +36,12 @@ pub(super) fn with_windows(
     else {
         return Ok(stage);
     };
+
     let time = names.internal(&names.qualified(time, "DESCRIPTOR", &[])?);
     if stage.kind == SourceKind::Table || time_of(&time, &time_columns(&stage.step)).is_none() {
         return needs_event_time("DESCRIPTOR", &time);
     }
+
     let [size, step, offset] = [size, step, offset].map(|it| integer(it).unwrap_or(0));
     if !(1..=size).contains(&step)
         || size > MAX_LENGTH_MS
@@ -54,9 +56,11 @@ pub(super) fn with_windows(
         ))
         .advise(&hint));
     }
+
     let offset = offset % if *is_cumulative { size } else { step };
     selected.pop();
     selected.retain(|column| !COLUMNS.contains(&column.name.as_str()));
+
     // Each window gets a copy of the row.
     let read: Vec<Expression> = selected
         .iter()
@@ -69,6 +73,7 @@ pub(super) fn with_windows(
             .flat_map(Expression::column_names)
             .any(|name| name == column.name)
     });
+
     let stage = selecting(stage, "Windows/Prepare", Vec::new(), unchanged(&columns));
     let stage = Stage { columns, ..stage };
     let mut outputs = Vec::new();
@@ -84,6 +89,7 @@ pub(super) fn with_windows(
             kind: SqlType::Timestamp,
         });
     }
+
     let windows = FixedWindows {
         size,
         step,
@@ -108,6 +114,7 @@ pub(super) fn stored_windows(alias: &Alias) -> Rows {
         kind,
     }));
     columns.extend(schema.fields());
+
     let mut key_parts = vec![None; columns.len()];
     (key_parts[key.len()], key_parts[key.len() + 1]) =
         (Some(KeyPart::WindowStart), Some(KeyPart::WindowEnd));
@@ -123,6 +130,7 @@ pub(super) fn stored_windows(alias: &Alias) -> Rows {
         key,
         key_parts,
     });
+
     let selected = unchanged(&stage.columns);
     Rows {
         stage: selecting(stage, "Project", key.clone(), selected),
@@ -152,6 +160,7 @@ pub(super) fn window_results(rows: Rows) -> Rows {
     let is_constant = matches!(steps.get(aggregate + 1), Some(Step::StreamGroupBy(it)) if it.group_by_expressions == [Expression::Integer(1)]);
     let is_hidden = key.iter().any(|name| name.starts_with(HIDDEN_KEY));
     let mut operator = Operator::new(OperatorKind::WindowResults);
+
     if is_final {
         repartition_groups(&mut stage.step);
     } else {
@@ -170,6 +179,7 @@ pub(super) fn window_results(rows: Rows) -> Rows {
             (_, None, Some(_)) => operator.partition.push(start + 1),
             _ => operator.partition.push(start),
         }
+
         key.extend([
             start_name.unwrap_or(format!("{HIDDEN_KEY}START")),
             end_name.unwrap_or(format!("{HIDDEN_KEY}END")),
@@ -181,6 +191,7 @@ pub(super) fn window_results(rows: Rows) -> Rows {
             .collect();
         (operator.is_table, operator.outputs) = (true, key.clone());
     }
+
     let kind = if is_final {
         SourceKind::Stream
     } else {

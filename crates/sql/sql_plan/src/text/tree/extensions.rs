@@ -120,6 +120,7 @@ impl SortKey {
         else {
             return None;
         };
+
         Some(Self {
             value: value.clone(),
             descending: *descending,

@@ -58,6 +58,7 @@ impl Over {
                     frame,
                 },
         } = self;
+
         let key = |key: SortKey| {
             Array(vec![
                 key.value,
@@ -65,6 +66,7 @@ impl Over {
                 Boolean(key.nulls_first),
             ])
         };
+
         let arguments = vec![
             String(function.name),
             Array(function.arguments),
@@ -96,6 +98,7 @@ impl Over {
         else {
             return None;
         };
+
         let key = |key: &Expression| {
             let Array(key) = key else { return None };
             let [value, Boolean(descending), Boolean(nulls_first)] = &key[..] else {
@@ -107,6 +110,7 @@ impl Over {
                 nulls_first: *nulls_first,
             })
         };
+
         let preceding = if let Bigint(count) = preceding {
             Some(*count)
         } else {
@@ -158,6 +162,7 @@ impl fmt::Display for Over {
         for (index, key) in order_by.iter().enumerate() {
             write!(f, "{} {key}", if index == 0 { " ORDER BY" } else { "," })?;
         }
+
         let start = frame
             .preceding
             .map_or("UNBOUNDED".to_owned(), |count| count.to_string());

@@ -50,6 +50,7 @@ fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
         .iter()
         .map(|unused| codec.reading_only(&|it| it != unused))
         .collect();
+
     for _ in 0..600 {
         let mut bytes = records[below(records.len())].clone();
         let at = below(bytes.len());
@@ -58,11 +59,13 @@ fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
             1 | 2 if !bytes.is_empty() => bytes[at] = [0, 1, 2, 4, 0x7f, 0x80, 0xff][below(7)],
             _ => {}
         }
+
         let expected = codec.read_slowly(&bytes);
         let text = bytes.escape_ascii();
         assert_eq!(codec.read(Some(&bytes)), expected, "{text}");
         quickly +=
             usize::from(codec.read_quickly(&bytes, &mut vec![Value::Null; codec.columns.len()]));
+
         let unused = below(pruned.len());
         let without = |mut row: Result<Option<Vec<Value>>, _>| {
             row.iter_mut()
@@ -149,6 +152,7 @@ fn defaults_enums_and_unions_of_other_programs_are_read_alike() {
             ],
         ),
     ];
+
     for (format, definition, payloads) in cases {
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
         let id = registry

@@ -112,6 +112,7 @@ impl Generator {
                     7 => name.replace('@', "`").replace('_', "\x7f"),
                     _ => name,
                 };
+
                 let space = self.pick(&["", "", " ", "\r\n"]);
                 let at = self.below(8 * members.len() + 1);
                 let member = format!(
@@ -202,6 +203,7 @@ fn generated_records_give_the_rows_and_errors_of_the_tree() {
             );
         }
     }
+
     assert!(
         fast > 2000 && failed > 1000,
         "{fast} were read quickly, and {failed} have failed"
@@ -226,6 +228,7 @@ fn an_unused_column_is_checked_and_not_built() {
             .unwrap_err()
             .starts_with("C: Can't convert type")
     );
+
     let nested = format!(r#"{{"a": 1, "b": {}{}}}"#, "[".repeat(200), "]".repeat(200));
     assert!(read(&nested).unwrap_err().contains("nested more than 200"));
 }

@@ -39,6 +39,7 @@ fn run(
     let topology = topology.unwrap();
     let options = options.clone();
     clock.store(now_ms, Relaxed);
+
     let key = Some("k".into());
     let value = Some(format!(r#"{{"v":{value}}}"#).into());
     let record = InputRecord {
@@ -81,6 +82,7 @@ fn offsets_keep_their_order_when_an_older_server_takes_over() {
     let options = TaskOptions::new("app");
     run(&plain, &options, young, (0, "1"));
     assert_eq!(run(&plain, &options, old, (0, "2")), expected);
+
     // The last record merges a session of each server.
     let sessions = query("WINDOW SESSION (10 MILLISECONDS)");
     let options = TaskOptions::new("app");

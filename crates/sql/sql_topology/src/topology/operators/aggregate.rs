@@ -54,6 +54,7 @@ impl TopologyBuilder<'_> {
             .iter()
             .map(|index| scope.columns[*index].kind.clone())
             .collect();
+
         for call in calls {
             let removal = if plan.reads_table {
                 Removal::Any
@@ -62,11 +63,13 @@ impl TopologyBuilder<'_> {
             };
             functions.push(self.function(super::call_of(call)?, scope, removal, &mut arguments)?);
         }
+
         kinds.extend(
             functions
                 .iter()
                 .map(|function| function.aggregation.result.clone()),
         );
+
         let definition = Arc::new(Definition {
             plan: Arc::clone(plan),
             functions,
@@ -91,6 +94,7 @@ impl Definition {
             return Ok(None);
         };
         context.hold(bytes.len());
+
         let mut decoder = Decoder(&bytes);
         let key = decoder.row()?;
         let rows = decoder.number()?;
@@ -123,6 +127,7 @@ impl Definition {
                     .map(|result| row.push(result))
             })
         })?;
+
         let key = self.plan.is_table.then(|| Key {
             columns: Arc::clone(&group.key),
             window: None,
@@ -162,12 +167,14 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
             arguments,
             evaluator,
         } = &*self.definition;
+
         for (row, is_new) in [(&record.value.old, false), (&record.value.new, true)] {
             let Some(row) = row else { continue };
             let end = window_end(plan, row);
             if end.is_some_and(|end| end <= closed_until(context, plan)) {
                 return context.drop_late();
             }
+
             let key = key_of(GROUP, row, &plan.partition);
             let group = self.groups.get(context, &key, &mut |context| {
                 Ok(definition.load(context, &key)?.unwrap_or_else(|| Group {
@@ -181,11 +188,13 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
                     timestamp: 0,
                 }))
             })?;
+
             if let Some(end) = end.filter(|_| group.rows == 0) {
                 self.windows.push(context, end, &key);
             }
             group.rows += if is_new { 1 } else { -1 };
             group.timestamp = group.timestamp.max(record.timestamp);
+
             let values = &mut self.arguments;
             let number = is_new.then_some(group.rows);
             evaluator.run(|scratch| {
@@ -202,6 +211,7 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
                     .try_for_each(|(function, it)| function.change(&mut store, it, values, number))
             })?;
         }
+
         if context.has_caches() || plan.window.is_some() {
             Ok(())
         } else {
@@ -217,6 +227,7 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
             let Some(group) = self.definition.load(context, &key)? else {
                 continue;
             };
+
             self.definition.send(
                 context,
                 &key,

@@ -54,6 +54,7 @@ pub(super) fn write_sorted(
         return bytes.push(if nulls_first { 0 } else { 2 });
     }
     bytes.push(1);
+
     let start = bytes.len();
     match value {
         Value::Boolean(value) => bytes.push(u8::from(*value)),
@@ -93,6 +94,7 @@ pub(super) fn write_sorted(
         Value::Map(_) => write_terminated(bytes, &crate::topology::distinct::encoded(value)),
         other => bytes.extend(sortable(other.as_i64().unwrap_or_default())),
     }
+
     if descending {
         invert(&mut bytes[start..]);
     }
@@ -160,6 +162,7 @@ pub(super) fn write_value(bytes: &mut Vec<u8>, value: &Value) {
     };
     bytes.push(tag);
     write_number(bytes, number);
+
     match value {
         Value::Decimal(number) => write_bytes(bytes, &number.to_signed_bytes()),
         Value::String(text) => bytes.extend_from_slice(text.as_utf8()),
@@ -299,6 +302,7 @@ mod tests {
                 assert_eq!(first > second, descending, "{pair:?}");
             }
         }
+
         let mut bytes = Vec::new();
         write_row(&mut bytes, values);
         assert_eq!(

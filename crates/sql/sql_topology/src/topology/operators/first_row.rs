@@ -73,6 +73,7 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
             let Some(mut record) = self.rows.pop(context, due, 1)? else {
                 break;
             };
+
             let key = key_of(GROUP, &record.value, &self.plan.partition);
             let time = record.timestamp;
             if first_time(context, &key)?.is_some_and(|first| !self.is_forgotten(first, time)) {
@@ -81,11 +82,13 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
             if self.plan.retention_ms.is_some() {
                 self.expiry.push(context, time, &key);
             }
+
             context.put(&key.into(), Some(sortable(time).to_vec().into()))?;
             let last = record.value.len() - 1;
             Arc::make_mut(&mut record.value)[last] = Value::Int64(1);
             send(context, record)?;
         }
+
         for (time, key) in self.expiry.take_expired(
             context,
             retention_clock(due, &self.host) - 1 - self.plan.retention_ms.unwrap_or(0),

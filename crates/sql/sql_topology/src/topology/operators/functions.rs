@@ -198,6 +198,7 @@ impl Function {
             }
             return Ok(());
         }
+
         let Some(value) = value else { return Ok(()) };
         let mut key = self.prefix(store.key);
         let mut entry = Vec::new();
@@ -216,12 +217,14 @@ impl Function {
         arguments[1..]
             .iter()
             .for_each(|other| write_sorted(&mut key, other, false, false));
+
         let old = store
             .context
             .get(&key)?
             .map_or(Ok(0), |entry| Decoder(&entry).number())?;
         let new = (old + sign).max(0);
         write_number(&mut entry, new);
+
         match self.method {
             Method::Distinct { counts_rows: false } if old > 0 => return Ok(()),
             Method::Distinct { .. } => {
@@ -234,6 +237,7 @@ impl Function {
                 }
             }
         }
+
         store
             .context
             .put(&key.into(), (new > 0).then(|| entry.into()))
@@ -259,6 +263,7 @@ impl Function {
                 accumulator.state = entries
                     .first()
                     .map_or(Value::Null, |(key, _)| Value::from(&key[..]));
+
                 let mut state = Ok(self.aggregation.start());
                 for (_, entry) in entries {
                     let mut decoder = Decoder(&entry);

@@ -45,6 +45,7 @@ pub(super) fn checked(
             .map(|it| it.without_definitions().to_string()),
     );
     parts.extend(serde_json::to_string(&plan.kind));
+
     // Entries that were stored without a retention would never expire.
     parts.extend(plan.retention_ms.map(|_| "retention".to_owned()));
     parts.push(FORMAT.to_owned());
@@ -122,6 +123,7 @@ mod tests {
             };
             task.offer(&TopicPartition::new("s", 0), vec![record])
                 .unwrap();
+
             let outcome = task.step(0, 1, &mut Vec::new());
             assert_eq!(
                 format!("{outcome:?}").contains("another statement"),

@@ -93,6 +93,7 @@ impl TopologyBuilder<'_> {
                     continue;
                 }
             };
+
             let programs: Vec<Program> = call
                 .arguments
                 .iter()
@@ -106,6 +107,7 @@ impl TopologyBuilder<'_> {
             );
             functions.push((function(arguments.add(programs).start), *frame));
         }
+
         let awaits_peers = !plan.order.is_empty() || frames.iter().any(|frame| frame.is_range);
         let definition = Arc::new(Definition {
             plan: Arc::clone(plan),
@@ -153,6 +155,7 @@ impl Definition {
         let mut decoder = Decoder(&bytes);
         let last_time = decoder.number()?;
         let mut frames = Vec::with_capacity(self.functions.len());
+
         for _ in &self.functions {
             frames.push(FrameState {
                 start: decoder.number()?,
@@ -160,6 +163,7 @@ impl Definition {
                 accumulator: Accumulator::read(&mut decoder)?,
             });
         }
+
         Ok(Partition {
             last_time,
             frames,
@@ -187,6 +191,7 @@ impl Definition {
         } = partition;
         let width = peers[0].value.len();
         let first = rows.end();
+
         for peer in &*peers {
             rows.push(
                 self.arguments
@@ -195,6 +200,7 @@ impl Definition {
                     .collect(),
             );
         }
+
         let mut first_needed = rows.end();
         for (((function, frame), state), column) in self
             .functions
@@ -241,6 +247,7 @@ impl WindowFunction {
             Some(count) => state.start = (last - count).max(0),
             None => {}
         }
+
         let argument =
             |number: i64, index: usize| rows.get(store, number).map(|row| row[index].clone());
         let function = match self {
@@ -261,6 +268,7 @@ impl WindowFunction {
             }
             Self::Aggregate(function) => function,
         };
+
         let removed = old_start..state.start;
         let whole = state.start..added.end;
         state.removed += state.start - old_start;
@@ -278,6 +286,7 @@ impl WindowFunction {
             }
             function.result(store, accumulator)
         };
+
         // A list would lose the wrong one of equal values. Rounding errors add up until the function starts again.
         let can_undo = function.aggregation.can_undo()
             && !matches!(function.aggregation.result, SqlType::Array(_));
@@ -295,6 +304,7 @@ impl WindowFunction {
                 return Ok(result);
             }
         }
+
         (state.accumulator, state.removed) = (function.start(), 0);
         apply(store, &mut state.accumulator, [0..0, whole.clone()])
     }
@@ -314,12 +324,14 @@ impl Over {
         let partition = self
             .partitions
             .get(context, &key, &mut |context| definition.load(context, &key))?;
+
         if partition.last_time < 0 && definition.plan.retention_ms.is_some() {
             self.expiry.push(context, time, &key);
         } else if definition.is_forgotten(partition.last_time, time) {
             delete_all(context, &key, &key)?;
             *partition = definition.empty();
         }
+
         partition.last_time = time;
         definition.evaluator.run(|scratch| {
             definition.add(
@@ -343,6 +355,7 @@ impl EventTimeOperator<Key, Input, Row> for Over {
         };
         let time = record.timestamp;
         let due = self.rows.due(context, &definition.plan);
+
         // A row behind the watermark is late only if it would have changed a result that was sent.
         if time <= due {
             let key = key_of(GROUP, row, &definition.plan.partition);
@@ -356,6 +369,7 @@ impl EventTimeOperator<Key, Input, Row> for Over {
                 return context.drop_late();
             }
         }
+
         self.rows
             .push(context, &definition.plan, row, (time, &record.headers))
     }
@@ -368,6 +382,7 @@ impl EventTimeOperator<Key, Input, Row> for Over {
             .functions
             .iter()
             .any(|(_, frame)| frame.is_range);
+
         while let Some(row) = self
             .rows
             .pop(context, due, self.definition.functions.len())?
@@ -383,6 +398,7 @@ impl EventTimeOperator<Key, Input, Row> for Over {
                 return self.rows.queue.first_time(context);
             }
         }
+
         let definition = &*self.definition;
         let now = retention_clock(due, &definition.evaluator.host);
         for (_, key) in self
@@ -419,6 +435,7 @@ impl EventTimeOperator<Key, Input, Row> for Over {
             partition.rows.write(context, &key, &mut bytes)?;
             context.put(&key, Some(bytes.into()))?;
         }
+
         self.rows.queue.flush(context)?;
         self.expiry.flush(context)
     }

@@ -60,6 +60,7 @@ impl Unsorted {
                 .cmp(&other.0)
                 .then_with(|| bytes[one.1.clone()].cmp(&bytes[other.1.clone()]))
         });
+
         let mut entries = entries.into_iter().peekable();
         let mut chunks = Vec::new();
         while entries.peek().is_some() {
@@ -231,11 +232,13 @@ impl Queue {
             if stored.min(time) > until {
                 return Ok(None);
             }
+
             if self.unsorted.first_time == Some(time) {
                 for chunk in self.unsorted.take_chunks(usize::MAX) {
                     self.cursors.push(Cursor::new(chunk)?);
                 }
             }
+
             let is_next = |(key, _): &mut (Bytes, Bytes)| {
                 stored < time
                     || (stored == time
@@ -244,6 +247,7 @@ impl Queue {
                             .peek()
                             .is_none_or(|cursor| may_precede(key, cursor.entry())))
             };
+
             let Some((key, chunk)) = self.first_chunk.take_if(is_next) else {
                 return Ok(self.cursors.peek().map(|cursor| (time, cursor.entry())));
             };
@@ -275,6 +279,7 @@ impl Queue {
                 self.unsorted.push(cursor.time, cursor.entry());
             }
         }
+
         for chunk in self.unsorted.take_chunks(CHUNK_BYTES) {
             let first = Cursor::new(chunk.clone())?;
             let key = chunk_key(
@@ -291,6 +296,7 @@ impl Queue {
                 self.first_chunk = Some((key, chunk));
             }
         }
+
         if std::mem::replace(&mut self.stored_number, self.next_number) != self.next_number {
             context.put(
                 &vec![self.tag].into(),
@@ -339,12 +345,14 @@ mod tests {
             (5, "longer than a chunk"),
             (i64::MAX - 1, "b"),
         ];
+
         let mut unsorted = Unsorted::default();
         let mut expected = entries.iter().map(|it| (it.0, it.1.as_bytes()));
         expected
             .clone()
             .rev()
             .for_each(|(time, entry)| unsorted.push(time, entry));
+
         for chunk in unsorted.take_chunks(16) {
             let mut cursor = Cursor::new(chunk).unwrap();
             let mut has_entry = true;

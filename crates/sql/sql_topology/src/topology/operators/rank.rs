@@ -61,6 +61,7 @@ fn stored_top(
             .min(MAX_RANKED_ROWS - top.len())
             + 1;
         let page = context.scan(&from, &end, wanted)?;
+
         for (key, entry) in &page {
             let mut decoder = Decoder(entry);
             let order = entry.slice_ref(decoder.bytes()?);
@@ -76,11 +77,13 @@ fn stored_top(
                 row: entry.slice_ref(decoder.0),
             });
         }
+
         let Some((last, _)) = page.get(wanted - 1) else {
             return Ok(top);
         };
         from = [&last[..], &[0]].concat().into();
     }
+
     Err(OperatorError::state(format!(
         "more than {MAX_RANKED_ROWS} rows of a partition have a rank up to {}; add a key to ORDER BY, or use ROW_NUMBER",
         limit.max_rank
@@ -143,12 +146,14 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
                 ..
             },
         ) = (&*self.plan, &record.value);
+
         for (row, is_new) in [(old, false), (new, true)] {
             let Some(row) = row else { continue };
             let end = window_end(plan, row);
             if end.is_some_and(|end| end <= closed_until(context, plan)) {
                 return context.drop_late();
             }
+
             let mut key = key_of(GROUP, row, &plan.partition);
             let group = self.groups.get(context, &key, &mut |context| {
                 let sent = if end.is_none() {
@@ -161,6 +166,7 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
                         .map(|it| size_of::<RankedRow>() + it.identity.len() + it.row.len())
                         .sum(),
                 );
+
                 if let Some(end) = end
                     && context
                         .scan(&Bytes::copy_from_slice(&key), &behind(&key), 1)?
@@ -171,6 +177,7 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
                 Ok(Group { sent, timestamp: 0 })
             })?;
             group.timestamp = group.timestamp.max(record.timestamp);
+
             let group_length = key.len();
             let mut entry = Vec::new();
             write_order(&mut key, row, &plan.order);
@@ -184,6 +191,7 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
             }
             context.put(&key.into(), is_new.then(|| entry.into()))?;
         }
+
         if context.has_caches() {
             Ok(())
         } else {

@@ -95,6 +95,7 @@ impl PackedSerde<Key, Input> for InputSerde {
             is_right,
         } = input;
         route.push(0);
+
         if let Some(row) = key
             .as_ref()
             .filter(|_| self.has_versions)
@@ -105,6 +106,7 @@ impl PackedSerde<Key, Input> for InputSerde {
                 .iter()
                 .for_each(|column| write_sorted(route, &row[*column], false, false));
         }
+
         bytes.push(u8::from(*is_right));
         for (bit, part) in [(2, new), (4, old), (8, key)] {
             if let Some(row) = part {

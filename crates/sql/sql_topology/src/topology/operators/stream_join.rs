@@ -170,6 +170,7 @@ impl Probe<'_> {
             },
             record,
         ) = (self.definition, self.record);
+
         let (status, rows) = block.split_first().ok_or_else(damaged)?;
         let mut rows = Decoder(rows);
         let mut has_waited = false;
@@ -179,6 +180,7 @@ impl Probe<'_> {
             if !self.times.contains(&time) {
                 continue;
             }
+
             let pair = joined(
                 usize::from(record.value.is_right),
                 self.row,
@@ -190,11 +192,13 @@ impl Probe<'_> {
             {
                 continue;
             }
+
             (self.has_partner, has_waited) = (true, *status == UNMATCHED);
             if *status == SENT_ALONE {
                 self.is_late = true;
                 continue;
             }
+
             let timestamp = time.max(record.timestamp);
             let headers = record.headers.clone();
             context.forward(Record {
@@ -245,6 +249,7 @@ impl Probe<'_> {
                 side.stored = StoredBlocks::Few(blocks);
             }
         }
+
         if let StoredBlocks::Few(blocks) = &mut side.stored {
             self.in_stored(context, blocks)?;
         } else {
@@ -263,6 +268,7 @@ impl Probe<'_> {
                 from = [&last[..], &[0]].concat().into();
             }
         }
+
         side.open
             .iter()
             .try_for_each(|block| self.in_block(context, &block.bytes).map(drop))
@@ -398,6 +404,7 @@ impl EventTimeOperator<Key, Input, Row> for Join {
                 is_paused = context.should_pause(1);
             }
         }
+
         if !is_paused {
             let until = until.min(context.watermark() - 1 - join.lateness_ms);
             for (time, key) in self.expiry.take_expired(context, until)? {
@@ -405,6 +412,7 @@ impl EventTimeOperator<Key, Input, Row> for Join {
                 context.put(&key, None)?;
             }
         }
+
         let longest = join.reach_ms.into_iter().flatten().max().unwrap_or(0);
         Ok(self
             .unmatched

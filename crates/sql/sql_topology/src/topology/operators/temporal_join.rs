@@ -87,6 +87,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
                 .rows
                 .push(context, &self.plan, row, (time, &record.headers));
         };
+
         let key = key_of(GROUP, columns, &Vec::from_iter(0..columns.len()));
         // The versions between this one and the next may have expired.
         if time <= horizon
@@ -94,6 +95,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
         {
             return context.drop_late();
         }
+
         if let delay @ 0.. = self.joined.get(context)? - time {
             let message = format!(
                 "A version of the table has come after rows that are up to {delay} ms later. Those with its key have missed it."
@@ -103,10 +105,12 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
                 cause: "mainstem.sql.grace.period.ms is too short".to_owned(),
             });
         }
+
         if self.plan.retention_ms.is_some() {
             self.expiry.push(context, time, &key);
         }
         self.newest.take();
+
         let mut entry = Vec::new();
         record
             .value
@@ -119,22 +123,26 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let plan = &*self.plan;
         let due = self.rows.due(context, &self.plan);
+
         // They are kept only over a pause.
         let mut newest = std::mem::replace(&mut self.newest, Groups::new());
         if std::mem::replace(&mut self.newest_at, due) != due {
             newest.take();
         }
+
         loop {
             if context.should_pause(1) {
                 self.newest = newest;
                 return self.rows.queue.first_time(context);
             }
+
             let Some(mut record) = self.rows.pop(context, due, self.width)? else {
                 break;
             };
             let key = key_of(GROUP, &record.value, &plan.partition);
             let start = record.value.len() - self.width;
             self.joined.raise(context, record.timestamp)?;
+
             let version =
                 match newest.get(context, &key, &mut |context| version_at(context, &key, due))? {
                     _ if plan
@@ -149,6 +157,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
                     }
                     version => version.clone(),
                 };
+
             match version.and_then(|(_, row)| row) {
                 Some(row) => Arc::make_mut(&mut record.value)[start..].clone_from_slice(&row),
                 None if matches!(plan.kind, OperatorKind::TemporalJoin(JoinType::Inner)) => {
@@ -158,6 +167,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
             }
             send(context, record)?;
         }
+
         for (time, key) in self
             .expiry
             .take_expired(context, due - plan.retention_ms.unwrap_or(0))?

@@ -82,12 +82,14 @@ fn stored_top(
                 .map(|(_, entry)| entry),
         );
     }
+
     while !plan.reads_table
         && top.len() < limit
         && let Some(entry) = context.get(&rank_key(group, top.len()))?
     {
         top.push(entry);
     }
+
     context.hold(
         top.iter()
             .map(|entry| entry.len() + 2 * size_of::<Bytes>())
@@ -130,6 +132,7 @@ impl TopN {
                     context.put(&group, Some(sortable(timestamp).to_vec().into()))?;
                 }
             }
+
             for (index, entry) in current
                 .iter()
                 .enumerate()
@@ -142,6 +145,7 @@ impl TopN {
                     context.forward(self.result(entry, index, timestamp)?)?;
                 }
             }
+
             for (index, entry) in sent.iter().enumerate().skip(current.len()) {
                 context.forward(self.result(entry, index, timestamp)?.with_value(None))?;
             }
@@ -216,6 +220,7 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
             if end.is_some_and(|end| end <= closed_until(context, plan)) {
                 return context.drop_late();
             }
+
             let mut bytes = key_of(GROUP, row, &plan.partition);
             let ranking = self.groups.get(context, &bytes, &mut |context| {
                 let sent = stored_top(context, plan, &bytes, limit)?;
@@ -225,15 +230,18 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                     timestamp: 0,
                 })
             })?;
+
             if ranking.current.is_empty()
                 && Some(record.timestamp) <= expired_until(context, plan, &self.host)
             {
                 return context.drop_late();
             }
+
             if let Some(end) = end.filter(|_| ranking.current.is_empty()) {
                 self.windows.push(context, end, &bytes);
             }
             ranking.timestamp = ranking.timestamp.max(record.timestamp);
+
             let group_length = bytes.len();
             write_order(&mut bytes, row, &plan.order);
             if let Some(key) = key {
@@ -242,6 +250,7 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                 context.put(&bytes.into(), is_new.then(|| entry(&[], row)))?;
                 continue;
             }
+
             let order = &bytes[group_length..];
             let replaces_equal = matches!(plan.kind, OperatorKind::LastRow);
             let stays_ahead = |known: &Bytes| {
@@ -250,6 +259,7 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                     .is_ok_and(|known| known < order || (known == order && !replaces_equal))
             };
             let index = ranking.current.partition_point(stays_ahead);
+
             if index < limit {
                 ranking.current.insert(index, entry(order, row));
                 let freed = ranking
@@ -260,6 +270,7 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                 context.hold(ranking.current[index].len().saturating_sub(freed));
             }
         }
+
         if context.has_caches() || plan.window.is_some() {
             Ok(())
         } else {
@@ -282,6 +293,7 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                 break;
             }
         }
+
         if let Some(until) = expired_until(context, &self.plan, &self.host) {
             self.expire(context, until)?;
         }

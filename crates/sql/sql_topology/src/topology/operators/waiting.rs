@@ -51,6 +51,7 @@ impl WaitingRows {
                 .for_each(|column| write_sorted(entry, &row[*column], false, false));
             write_order(entry, row, &plan.order);
         }
+
         let length = entry.len() as u32;
         entry.extend(self.queue.next_number(context)?);
         write_row(entry, row);
@@ -58,6 +59,7 @@ impl WaitingRows {
             write_bytes(entry, name.as_bytes());
             write_value(entry, &value.as_deref().map_or(Value::Null, Value::from));
         }
+
         entry.extend(length.to_be_bytes());
         self.queue.push(context, time, entry);
         Ok(())
@@ -89,6 +91,7 @@ impl WaitingRows {
         let mut decoder = Decoder(content.get(length + 8..).ok_or_else(damaged)?);
         let value = decoder.row_with(extra)?;
         let mut headers = Vec::new();
+
         while !decoder.0.is_empty() {
             let name = String::from_utf8_lossy(decoder.bytes()?).into_owned();
             headers.push((
@@ -96,6 +99,7 @@ impl WaitingRows {
                 decoder.value()?.as_bytes().map(Bytes::copy_from_slice),
             ));
         }
+
         entry.truncate(length);
         let headers = if headers.is_empty() {
             Headers::default()

@@ -71,6 +71,7 @@ impl TopologyBuilder<'_> {
             input => self.build(input)?,
         };
         self.only_final = outer_is_final;
+
         let Relation {
             flow, key, columns, ..
         } = relation;
@@ -85,6 +86,7 @@ impl TopologyBuilder<'_> {
                 window: None,
             });
         }
+
         let field = |(index, name): (&usize, &String)| Field {
             name: name.clone(),
             kind: key

@@ -57,6 +57,7 @@ fn run(query: &str, header: &str) -> [Vec<String>; 3] {
             .unwrap();
         Decision::Skip
     });
+
     let options = TaskOptions {
         caches: true,
         errors: errors.without_copies(),
@@ -64,6 +65,7 @@ fn run(query: &str, header: &str) -> [Vec<String>; 3] {
     };
     let mut task = Task::open(&topology.unwrap(), Part::Whole, 2, options).unwrap();
     let mut random = Scratch::new(0, 1);
+
     for start in [0, 500, 1000] {
         let mut records: Vec<_> = (start..start + 500)
             .map(|offset| record(offset, &mut random))
@@ -76,6 +78,7 @@ fn run(query: &str, header: &str) -> [Vec<String>; 3] {
         let commit = task.prepare_commit().unwrap();
         task.committed(commit, &BTreeMap::new()).unwrap();
     }
+
     let found: [Vec<String>; 3] = [rows, failures, log].map(|lines| lines.try_iter().collect());
     assert!(
         found[0].len() > 8 && found[1].len() > 100,

@@ -79,6 +79,7 @@ fn check(kind: StoreKind, mut chance: u64) {
         Stores::open(state.clone(), "app", 0, std::slice::from_ref(&spec), false).unwrap();
     let mut written = Model::default();
     let mut committed = Model::default();
+
     for number in 0..300 {
         let [key, other] = [0; 2].map(|_| Bytes::from_static(KEYS[below(KEYS.len())]));
         let [time, later] = [0; 2].map(|_| below(20) as i64 * 10_000);
@@ -110,6 +111,7 @@ fn check(kind: StoreKind, mut chance: u64) {
             state.write(stores.take_writes()).unwrap();
             committed = written.clone();
         }
+
         let keys = match below(5) {
             0 => KeyRange::all(),
             1 => KeyRange::key(other),
@@ -117,6 +119,7 @@ fn check(kind: StoreKind, mut chance: u64) {
             3 => KeyRange::new(Bound::Included(key), Bound::Excluded(other)),
             _ => KeyRange::new(Bound::Excluded(key), Bound::Included(other)),
         };
+
         let times = [
             i64::MIN..=i64::MAX,
             i64::MAX..=i64::MAX,
@@ -135,6 +138,7 @@ fn check(kind: StoreKind, mut chance: u64) {
             rows.sort();
             rows
         };
+
         let mut cursor = Cursor::new(
             ID,
             selection.keys.clone(),
@@ -147,6 +151,7 @@ fn check(kind: StoreKind, mut chance: u64) {
             written.select(kind, &selection),
             "{kind:?} {selection:?}"
         );
+
         let mut entries = Vec::new();
         let mut after = None;
         loop {
@@ -159,6 +164,7 @@ fn check(kind: StoreKind, mut chance: u64) {
                 break;
             }
         }
+
         assert_eq!(
             sorted(entries),
             committed.select(kind, &selection),
@@ -205,6 +211,7 @@ fn expired_windows_are_not_read() {
         false,
     )
     .unwrap();
+
     for start in [5, 10, 11, 20] {
         let cause = Cause {
             timestamp: 1,
@@ -221,6 +228,7 @@ fn expired_windows_are_not_read() {
             )
             .unwrap();
     }
+
     let writes = stores.take_writes();
     stores.state().write(writes).unwrap();
     let selection = Selection {

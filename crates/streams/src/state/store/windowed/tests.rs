@@ -101,6 +101,7 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
     let keys: [&[u8]; 5] = [b"a", b"ab", b"a\0", b"a\0\0\0\0\0\0\x01", b""];
     let mut now = 1_000_000;
     let mut newest = 0;
+
     for number in 0..3000 {
         now += below(500);
         let time = now - below(3) * below(60_000);
@@ -110,6 +111,7 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
             _ => Suffix::window(time / 1000 * 1000, below(2) as i32),
         };
         let oldest = newest - RETENTION + 1;
+
         match below(20) {
             0 => {
                 let [first, second, third] = all.each_mut().map(commit);
@@ -167,6 +169,7 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
             }
         }
     }
+
     for mut stores in all {
         commit(&mut stores);
         let mut stores = open(stores.state(), kind, cached);
@@ -219,6 +222,7 @@ fn a_key_with_many_windows_is_read_as_far_as_asked() {
         },
         false,
     );
+
     for start in 0..count {
         put(
             &mut stores,
@@ -227,6 +231,7 @@ fn a_key_with_many_windows_is_read_as_far_as_asked() {
             Some(Bytes::from_static(b"x")),
         );
     }
+
     commit(&mut stores);
     put(&mut stores, b"a", Suffix::window(7, 0), None);
     for (from, to, expected) in [
@@ -253,6 +258,7 @@ fn what_nobody_reads_leaves_memory_with_the_commit() {
         },
         false,
     );
+
     let kept = || state.kept.load(std::sync::atomic::Ordering::Relaxed);
     for start in 0..1000 {
         put(
@@ -262,12 +268,14 @@ fn what_nobody_reads_leaves_memory_with_the_commit() {
             Some(Bytes::from_static(b"x")),
         );
     }
+
     commit(&mut stores);
     assert_eq!(kept(), 0);
     for key in 0..255 {
         stores.read_windows(ID, &[key], 0, 1000).unwrap();
         assert!((1..=100_000).contains(&kept()));
     }
+
     // The first commit sees what was read, the second that nobody came back.
     commit(&mut stores);
     assert_ne!(kept(), 0);

@@ -21,6 +21,7 @@ fn open_files_outlive_every_change_of_names() {
     // Windows has devices of these names.
     let [old, new] = ["aux.events-0", "COM1.events-0"].map(|name| root.path().join(name));
     Os.create_folder(&old).unwrap();
+
     let names = ["kept", "renamed", "replaced", "removed"];
     let files = names.map(|name| create(&old.join(name), name));
     Os.rename(&old.join("renamed"), &old.join("replaced"))
@@ -76,6 +77,7 @@ fn a_lock_has_one_owner() {
             .any(|line| line.contains("POSIX") && line.contains(&owner));
         assert!(keeps_out_jvm, "the refused attempt has ended the lock");
     }
+
     drop(lock);
     assert_eq!(crate::fs::lock_owner(&path), None);
     assert!(Os.lock(&path).unwrap().is_some());

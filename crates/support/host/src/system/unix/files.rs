@@ -106,6 +106,7 @@ pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
     if fs::metadata(path).is_ok_and(|found| locked.contains(&file_id(&found))) {
         return Ok(None);
     }
+
     let file = File::options()
         .read(true)
         .write(true)
@@ -114,10 +115,12 @@ pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         .open(path)?;
     let id = file_id(&file.metadata()?);
     let mut result = rustix::fs::fcntl_lock(&file, NonBlockingLockExclusive);
+
     // This kind lasts even if a connector reads the file. On macOS the two kinds exclude each other.
     if cfg!(target_os = "linux") {
         result = result.and_then(|()| rustix::fs::flock(&file, NonBlockingLockExclusive));
     }
+
     match result {
         Ok(()) => locked.insert(id),
         Err(Errno::AGAIN | Errno::ACCESS) => return Ok(None),

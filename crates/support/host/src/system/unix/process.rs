@@ -29,6 +29,7 @@ pub(crate) fn raise_open_file_limit() -> io::Result<()> {
     );
     #[cfg(not(target_os = "macos"))]
     let wanted = maximum;
+
     if current != wanted {
         setrlimit(
             Resource::Nofile,

@@ -107,6 +107,7 @@ pub(crate) fn create_alias(program: &Path, name: &str, alias: &Path) -> io::Resu
     if alias.exists() && !fs::read_to_string(alias).is_ok_and(is_alias) {
         return Err(io::ErrorKind::AlreadyExists.into());
     }
+
     let folder = crate::fs::canonical(alias.parent().ok_or(io::ErrorKind::InvalidInput)?)?;
     let program = path_in_batch_file(&crate::fs::canonical(program)?, &folder);
     if !program.is_ascii() {

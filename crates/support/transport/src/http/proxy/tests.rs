@@ -107,11 +107,13 @@ async fn requests_at_proxy(status: u16) -> Vec<String> {
             }
         }
     });
+
     let client = Client {
         tls,
         proxies: proxies.map(Arc::new),
         ..Client::new()
     };
+
     // This spelling of 127.0.0.1 is not exempt from the proxy.
     let url = Url::parse(&format!("https://127.1:{port}")).unwrap();
     for _ in 0..2 {

@@ -102,6 +102,7 @@ impl<'a> Decryptor<'a> {
         if derivation.take(OID)? != PBKDF2 {
             return Err(Error::Unknown("a key derivation other than PBKDF2"));
         }
+
         let mut derivation = derivation.enter(SEQUENCE)?;
         let salt = derivation.take(OCTETS)?;
         let iterations = self.count(derivation.number()?)?;
@@ -117,6 +118,7 @@ impl<'a> Decryptor<'a> {
             HMAC_SHA512 => pbkdf2::PBKDF2_HMAC_SHA512,
             _ => return Err(Error::Unknown("a hash of PBKDF2")),
         };
+
         let key = |size: usize| {
             let mut key = vec![0; size];
             pbkdf2::derive(hash, iterations, salt, password.as_bytes(), &mut key);
@@ -124,6 +126,7 @@ impl<'a> Decryptor<'a> {
         };
         let kind = cipher.take(OID)?;
         let iv = cipher.take(OCTETS)?;
+
         match kind {
             AES_128 => cbc::<Aes128>(&key(16), iv, data),
             AES_192 => cbc::<Aes192>(&key(24), iv, data),
@@ -160,9 +163,11 @@ impl<'a> Decryptor<'a> {
             SHA512 => (&digest::SHA512, hmac::HMAC_SHA512),
             _ => return Err(Error::Unknown("a kind of MAC")),
         };
+
         let expected = digest.take(OCTETS)?;
         let salt = mac.take(OCTETS)?;
         let iterations = if mac.is_empty() { 1 } else { mac.number()? };
+
         // An empty setting counts as none, and a store can have the empty password.
         let mismatch = if self.password.is_some() {
             Error::WrongPassword
@@ -170,6 +175,7 @@ impl<'a> Decryptor<'a> {
             Error::NoPassword
         };
         self.password = self.password.or(Some(""));
+
         let key = self.derive(hash, Purpose::Mac, salt, iterations, hash.output_len())?;
         hmac::verify(&hmac::Key::new(hmac, &key), content, expected).map_err(|_| mismatch)
     }
@@ -198,6 +204,7 @@ impl<'a> Decryptor<'a> {
                 .take(bytes.len().next_multiple_of(block))
                 .collect()
         };
+
         let mut input = [fill(salt), fill(&password)].concat();
         let mut key = Vec::new();
         while key.len() < size {
@@ -205,10 +212,12 @@ impl<'a> Decryptor<'a> {
             let mut context = digest::Context::new(hash);
             context.update(&vec![purpose as u8; block]);
             context.update(&input);
+
             let mut digest = context.finish();
             for _ in 1..iterations {
                 digest = digest::digest(hash, digest.as_ref());
             }
+
             key.extend_from_slice(digest.as_ref());
             let addend: Vec<u8> = digest
                 .as_ref()
@@ -217,10 +226,12 @@ impl<'a> Decryptor<'a> {
                 .cycle()
                 .take(block)
                 .collect();
+
             for part in input.chunks_mut(block) {
                 add_and_one(part, &addend);
             }
         }
+
         key.truncate(size);
         Ok(key)
     }

@@ -20,14 +20,17 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     if Der(algorithm).take(OID).ok()? != EC_PUBLIC_KEY {
         return None;
     }
+
     let mut inner = Der(info.take(OCTETS).ok()?).enter(SEQUENCE).ok()?;
     let inner_version = inner.take(INTEGER).ok()?;
     let secret = inner.take(OCTETS).ok()?;
+
     // The curve. The algorithm names it.
     inner.optional(EXPLICIT_0).ok()?;
     if !inner.is_empty() {
         return None;
     }
+
     let public = der::wrap(
         EXPLICIT_1,
         &[&der::wrap(
@@ -38,6 +41,7 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
             ],
         )],
     );
+
     let inner = [
         der::wrap(INTEGER, &[inner_version]),
         der::wrap(OCTETS, &[secret]),

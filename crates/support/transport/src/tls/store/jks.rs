@@ -21,17 +21,20 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
     if magic == JCEKS_MAGIC {
         return Err(Error::Unknown("the format JCEKS"));
     }
+
     if magic != MAGIC || !(1..=2).contains(&version) {
         return Err(Error::Damaged(
             "its first bytes are of no JKS of version 1 or 2",
         ));
     }
+
     if let Some(password) = password {
         let expected = sha1(&[&utf16(password), b"Mighty Aphrodite", content]);
         if expected != digest {
             return Err(Error::WrongPassword);
         }
     }
+
     let mut store = Store {
         keys: Vec::new(),
         trusted: Vec::new(),
@@ -41,6 +44,7 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
         if !matches!(kind, KEY | TRUSTED) {
             return Err(Error::EntryType(kind));
         }
+
         let alias = usize::from(reader.short()?);
         reader.bytes(alias)?;
         let _created = reader.bytes(8)?;
@@ -48,6 +52,7 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
             store.trusted.push(reader.certificate(version)?);
             continue;
         }
+
         let key = Key::Encrypted(reader.long_bytes()?.to_vec());
         let mut chain = Vec::new();
         for _ in 0..reader.number()? {
@@ -55,6 +60,7 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
         }
         store.keys.push(KeyEntry { key, chain });
     }
+
     if !reader.0.is_empty() {
         return Err(Error::Damaged("it has bytes after its last entry"));
     }

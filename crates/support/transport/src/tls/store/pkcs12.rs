@@ -35,14 +35,17 @@ pub(super) fn parse(bytes: &[u8], decryptor: &mut Decryptor<'_>) -> Result<Store
             "it is of no version of PKCS#12 that is in use",
         ));
     }
+
     let mut content = file.enter(SEQUENCE)?;
     if content.take(OID)? != DATA {
         return Err(Error::Unknown("a signature in place of a MAC"));
     }
+
     let content = content.enter(EXPLICIT_0)?.take(OCTETS)?;
     if !file.is_empty() {
         decryptor.check_mac(file.enter(SEQUENCE)?, content)?;
     }
+
     let mut bags = Bags::default();
     let mut safes = Der(content).enter(SEQUENCE)?;
     while !safes.is_empty() {
@@ -80,6 +83,7 @@ impl Bags {
             let mut key_id = None;
             let mut is_trusted = false;
             let mut attributes = Der(bag.optional(SET)?.unwrap_or_default());
+
             while !attributes.is_empty() {
                 let mut attribute = attributes.enter(SEQUENCE)?;
                 match attribute.take(OID)? {
@@ -88,6 +92,7 @@ impl Bags {
                     _ => {}
                 }
             }
+
             match kind {
                 KEY_BAG => self
                     .keys
@@ -123,6 +128,7 @@ impl Bags {
             own.map(|own| chain(&own.certificate, &certificates))
                 .unwrap_or_default()
         };
+
         let keys = keys.into_iter().map(|(key, id)| KeyEntry {
             key,
             chain: chain(&id),

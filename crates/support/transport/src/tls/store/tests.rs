@@ -48,6 +48,7 @@ fn every_form_holds_the_same() {
             certificate
         );
     }
+
     let wanted = key(KEY_JKS, "keypass").unwrap().unwrap();
     for store in [KEY_P12, OLD_KEY_P12] {
         assert_eq!(
@@ -59,6 +60,7 @@ fn every_form_holds_the_same() {
             certificate
         );
     }
+
     for store in [TRUST_JKS, TRUST_P12, OLD_TRUST_P12] {
         assert!(open(store, Some("storepass")).unwrap().chain().is_none());
         assert!(key(store, "storepass").unwrap().is_none());
@@ -150,6 +152,7 @@ fn too_many_iterations_are_refused() {
         ]
         .concat()
     };
+
     let wrap = |parts: &[&[u8]]| {
         let inner = parts.concat();
         [
@@ -158,6 +161,7 @@ fn too_many_iterations_are_refused() {
         ]
         .concat()
     };
+
     for (count, refused) in [
         (&b"\x02\x04\x7f\xff\xff\xff"[..], Error::Iterations),
         (b"\x02\x06\x01\0\0\0\0\x01", Error::Iterations),

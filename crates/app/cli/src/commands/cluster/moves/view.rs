@@ -75,6 +75,7 @@ impl PlanDocument {
                 Some(broker) if broker.in_maintenance => "maintenance",
                 Some(_) => "serving",
             };
+
             let rack = known.and_then(|broker| broker.rack.clone());
             let after = after.get(&id).copied().unwrap_or_default();
             Broker {
@@ -85,6 +86,7 @@ impl PlanDocument {
                 after: share(after),
             }
         };
+
         let numbers = |ids: &[NodeId]| ids.iter().map(|id| id.0).collect();
         let moves = plan.moves.iter().map(|planned| Move {
             topic: planned.partition.topic.to_string(),
@@ -93,12 +95,14 @@ impl PlanDocument {
             to: numbers(&planned.to),
             bytes: planned.bytes(),
         });
+
         let mut incoming: BTreeMap<NodeId, u64> = BTreeMap::new();
         for planned in &plan.moves {
             planned
                 .added()
                 .for_each(|id| *incoming.entry(id).or_default() += planned.size);
         }
+
         let min_seconds = throttle.map(|rate| incoming.into_values().max().unwrap_or(0) / rate);
         let brokers = before.into_iter().map(broker).collect();
         Self {
@@ -130,11 +134,13 @@ impl Document for PlanDocument {
         let copying = largest.len();
         largest.cold_sort_by_key(|planned| std::cmp::Reverse(planned.bytes));
         largest.truncate(MAX_TABLE_MOVES);
+
         let mut fields = vec![("new replicas", counted(copying as u64, "partition"))];
         if copying > largest.len() {
             fields[0].1 +=
                 &format!("; the {MAX_TABLE_MOVES} largest are shown, and `-o yaml` has all");
         }
+
         fields.push((
             "new order only",
             counted((self.moves.len() - copying) as u64, "partition"),
@@ -152,6 +158,7 @@ impl Document for PlanDocument {
             });
             fields.push(("throttle", limit.unwrap_or_else(|| "none".to_owned())));
         }
+
         sections.push(Section::Fields(fields));
         sections
     }
@@ -266,6 +273,7 @@ fn line(progress: Progress, rate: u64) -> String {
         copied,
         ..
     } = progress;
+
     // Each move counts as a few bytes, so that the bar also moves for empty partitions.
     const MOVE_BYTES: f64 = 65536.0;
     let share = (copied as f64 + (completed + skipped) as f64 * MOVE_BYTES)

@@ -20,6 +20,7 @@ pub(super) async fn check(fixture: &Fixture, server: SocketAddr) {
             .allow(user, &[Read, Write, Create], Topic, "KEPT")
             .await;
     }
+
     let sql = Sql(fixture, server);
     // The value is too large for an INT, and that error quotes it.
     let setup =
@@ -138,6 +139,7 @@ impl Sql<'_> {
         self.expect("admin", "SELECT * FROM numbers;", 200, "")
             .await;
         self.until("admin", "SHOW QUERIES;", "998877665501").await;
+
         for statement in [
             "SHOW QUERIES;",
             "SHOW QUERIES EXTENDED;",
@@ -155,6 +157,7 @@ impl Sql<'_> {
                 "{statement}"
             );
         }
+
         let entries = "SELECT * FROM ksql_processing_log;";
         self.until("admin", entries, "The query has failed").await;
         let log = fs::read_to_string(self.0.folder.path().join("log")).unwrap()

@@ -33,6 +33,7 @@ pub(in super::super) async fn check(fixture: &mut Fixture, registry: SocketAddr)
         .add(role::start(settings, listener, Mode::Interactive).unwrap());
     let sql = Sql(fixture, server);
     sql.until("admin", "SHOW STREAMS;", r#""streams""#).await;
+
     let setup =
         "CREATE STREAM s (v STRING) WITH (KAFKA_TOPIC='second', VALUE_FORMAT='JSON', PARTITIONS=1);
         CREATE STREAM c WITH (KAFKA_TOPIC='second-copy') AS SELECT * FROM s;
@@ -61,6 +62,7 @@ async fn check_schema_ids(sql: &Sql<'_>) {
         sql.expect("reader", statement, 400, "id 2 needs Describe")
             .await;
     }
+
     sql.expect("admin", &query, 400, "BYTES").await;
     let (status, text) = sql
         .0
@@ -95,6 +97,7 @@ async fn check_pull_limit(sql: &Sql<'_>) {
         );
         sql.expect(caller, small, status, part).await;
     }
+
     drop(open);
     sql.until("reader", small, "100000").await;
 }
@@ -118,6 +121,7 @@ async fn check_termination(&Sql(fixture, server): &Sql<'_>) {
     fixture
         .allow("viewer", &[Alter], Cluster, CLUSTER_NAME)
         .await;
+
     let (status, text) = terminate().await;
     assert!(
         status == 403 && text.contains("Delete on the topic `second-copy`"),

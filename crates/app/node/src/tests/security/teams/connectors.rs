@@ -189,6 +189,7 @@ fn refused_cloud_configs(
         fs::write(&path, login.to_string()).unwrap();
         path
     };
+
     let google = |prefix: &str| {
         let [text, path] = ["json", "path"].map(|end| format!("{prefix}.credentials.{end}"));
         vec![
@@ -208,6 +209,7 @@ fn refused_cloud_configs(
             ),
         ]
     };
+
     let gcs = json!({ "format.class": "JsonFormat", "gcs.bucket.name": "b", "gcs.credentials.json": user(&own_url) });
     let azure = json!({ "format.class": "JsonFormat", "azblob.account.name": "a", "azblob.account.key": "YQ==" });
     let sink = |store: &Value| with(json!({ "flush.size": 1 }), store);
@@ -218,6 +220,7 @@ fn refused_cloud_configs(
         "snowflake.schema.name": "s",
     });
     let mut all = Vec::new();
+
     for (class, config, [endpoint, proxy], mut changes) in [
         (
             "GcsSink",
@@ -302,6 +305,7 @@ async fn check_refusals(platform: &Platform<'_>) {
             assert!(text.contains(part), "{call} {config}: {text}");
         }
     }
+
     for (config, part) in refused_cloud_configs(platform, &foreign) {
         let call = format!(
             "PUT /connector-plugins/{}/config/validate",
@@ -313,6 +317,7 @@ async fn check_refusals(platform: &Platform<'_>) {
             .await;
         assert!(text.contains(part), "{config}: {text}");
     }
+
     foreign.set_nonblocking(true).unwrap();
     assert!(foreign.accept().is_err(), "the worker has connected");
     let audit = json!({ "errors.deadletterqueue.topic.name": "__mainstem-audit" });
@@ -325,6 +330,7 @@ async fn check_refusals(platform: &Platform<'_>) {
             403,
         )
         .await;
+
     let forged = with(
         platform.sink("north-data", "north/x"),
         &json!({ "mainstem.owner": "User:admin" }),
@@ -346,6 +352,7 @@ async fn check_allowed_resources(platform: &Platform<'_>) {
         format!("url=http://{}", platform.service.local_addr().unwrap()),
     )
     .unwrap();
+
     let class = "io.confluent.connect.http.HttpSinkConnector";
     let url = format!("${{file:{}:url}}", secret.display());
     let config = json!({ "connector.class": class, "topics": "north-data", "http.api.url": url });
@@ -373,6 +380,7 @@ async fn check_topics_found_later(platform: &Platform<'_>) {
         "transforms.r.regex": "north-data",
         "transforms.r.replacement": "south-data",
     });
+
     for (name, config, part) in [
         (
             "north-routed",
@@ -396,6 +404,7 @@ async fn check_topics_found_later(platform: &Platform<'_>) {
         platform.create("north", name, &config).await;
         platform.wait_for_task(name, part).await;
     }
+
     assert!(!platform.read("north/all").contains("south"));
     assert!(
         platform

@@ -32,6 +32,7 @@ impl Platform<'_> {
                     .unwrap();
                 facts.insert(format!("{name}: {end} {:?}", listed.offset));
             }
+
             let configs = admin
                 .describe_configs(&[Resource::Topic(name.into())], &<_>::default())
                 .await
@@ -45,6 +46,7 @@ impl Platform<'_> {
                     .map(|entry| format!("{name}: {} {:?}", entry.name, entry.value)),
             );
         }
+
         let get = async |server, path: &str| {
             self.fixture
                 .send(server, "admin", &format!("GET {path}"), &Value::Null)
@@ -54,6 +56,7 @@ impl Platform<'_> {
         let connectors: Value =
             serde_json::from_str(&get(self.connect, "/connectors?expand=info&expand=status").await)
                 .unwrap();
+
         for (name, connector) in connectors
             .as_object()
             .unwrap()
@@ -67,6 +70,7 @@ impl Platform<'_> {
                 status["owner"], status["connector"]["state"]
             ));
         }
+
         facts.insert(get(self.registry, &format!("/schemas?subjectPrefix={prefix}")).await);
         for scope in ["config", "mode"] {
             facts.insert(

@@ -117,6 +117,7 @@ impl Platform<'_> {
             "CREATE STREAM weather (v STRING) WITH (KAFKA_TOPIC='weather', FORMAT='KAFKA', PARTITIONS=1);
             INSERT INTO weather VALUES ('snow');";
         self.run("admin", source).await;
+
         let work = format!(
             "CREATE STREAM copied WITH (KAFKA_TOPIC='north-weather') AS SELECT * FROM weather;
             CREATE SINK CONNECTOR `north-weather` WITH ('connector.class'='FileStreamSink', 'topics'='weather', 'file'='{}');",
@@ -126,6 +127,7 @@ impl Platform<'_> {
         self.wait_for_file("north/weather", "snow").await;
         self.wait_for_response("SELECT * FROM copied;", "snow")
             .await;
+
         let call = "PUT /connectors/north-second/config";
         let second = self.sink("weather", "north/second");
         let refusal = self

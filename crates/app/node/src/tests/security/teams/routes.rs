@@ -38,6 +38,7 @@ pub(super) async fn check(platform: &Platform<'_>) {
         platform
             .expect(platform.registry, (team, &register), &schema(), 200)
             .await;
+
         let stream = format!(
             "CREATE STREAM {team} (v STRING) WITH (KAFKA_TOPIC='{team}-data', FORMAT='KAFKA');"
         );
@@ -49,6 +50,7 @@ pub(super) async fn check(platform: &Platform<'_>) {
                 200,
             )
             .await;
+
         let actions = actions(platform, team);
         // The team comes last, because it deletes its things.
         for user in USERS.into_iter().filter(|user| *user != team).chain([team]) {
@@ -72,12 +74,14 @@ pub(super) async fn check(platform: &Platform<'_>) {
                     "{what}"
                 );
             }
+
             assert_eq!(
                 platform.ledger(foreign).await,
                 before,
                 "{user} has changed the things of {foreign}"
             );
         }
+
         let gone = format!("GET /connectors/{team}-out");
         platform
             .expect(platform.connect, (team, &gone), &Value::Null, 404)

@@ -12,12 +12,14 @@ pub(super) async fn check(platform: &Platform<'_>) {
         ..read_acl("User:north", AclResourceType::Topic, "single")
     };
     platform.set_acl(&write, true).await;
+
     let proto = |text: &str| json!({ "schemaType": "PROTOBUF", "schema": format!("syntax = \"proto3\"; {text}") });
     let common = proto("message Id { int32 a = 1; }");
     let changed = proto("message Id { int32 a = 1; int32 b = 2; }");
     let mut event = proto("import \"acme/id.proto\"; message Event { Id id = 1; }");
     event["references"] =
         json!([{ "name": "acme/id.proto", "subject": "acme/id.proto", "version": 1 }]);
+
     let register = "POST /subjects/acme%2Fid.proto/versions";
     let look_up = "POST /subjects/acme%2Fid.proto";
     let last_id = json!({ "schema": "\"long\"", "id": i32::MAX, "version": 1 });

@@ -114,6 +114,7 @@ pub(super) async fn check(platform: &Platform<'_>) {
             };
             let body = json!({ "ksql": statement });
             let before = platform.ledger(&prefix).await;
+
             for user in USERS {
                 let may_read = user == team || (user, team) == ("viewer", "north");
                 let status = match audience {
@@ -135,6 +136,7 @@ pub(super) async fn check(platform: &Platform<'_>) {
                     "{user}: {statement} {text}"
                 );
             }
+
             assert_eq!(platform.ledger(&prefix).await, before, "{statement}");
             if matches!(audience, Team) {
                 platform
@@ -142,6 +144,7 @@ pub(super) async fn check(platform: &Platform<'_>) {
                     .await;
             }
         }
+
         eventually("the team has deleted one topic of four", async || {
             let topics = platform.fixture.admin.list_topics().await.unwrap();
             topics

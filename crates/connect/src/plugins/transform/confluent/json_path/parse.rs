@@ -14,6 +14,7 @@ pub(super) fn path(text: &str) -> Result<Vec<Segment>> {
     if !parser.eat("$") && !parser.eat("@") && !parser.rest.starts_with('[') {
         segments.push(Segment::Child(parser.name()?));
     }
+
     while !parser.rest.is_empty() {
         if segments.len() >= MAX_DEPTH {
             return Err(parser.expected("a shorter path"));
@@ -29,6 +30,7 @@ pub(super) fn path(text: &str) -> Result<Vec<Segment>> {
             }
             segments.push(Segment::Descendants);
         }
+
         let has_dot = descends || parser.eat(".");
         segments.push(parser.segment(has_dot)?);
     }
@@ -53,6 +55,7 @@ impl<'a> Parser<'a> {
                 Segment::Child(self.name()?)
             });
         }
+
         let segment = if self.eat("?") {
             Segment::Filter(self.condition(0)?)
         } else if self.eat("*") {
@@ -101,15 +104,18 @@ impl<'a> Parser<'a> {
         if self.eat("!") {
             return Ok(Condition::Not(Box::new(self.term(depth + 1)?)));
         }
+
         if self.eat("(") {
             let inner = self.condition(depth + 1)?;
             self.require(")")?;
             return Ok(inner);
         }
+
         let left = self.operand()?;
         if self.eat("=~") {
             return Ok(Condition::Pattern(left, Box::new(self.pattern()?)));
         }
+
         match OPERATORS.iter().find(|(symbol, _)| self.eat(symbol)) {
             Some((_, operator)) => Ok(Condition::Comparison(left, *operator, self.operand()?)),
             None if matches!(left, Operand::Field { .. }) => Ok(Condition::Exists(left)),
@@ -122,6 +128,7 @@ impl<'a> Parser<'a> {
         if !is_from_root && !self.eat("@") {
             return self.literal().map(Operand::Literal);
         }
+
         let mut selectors = Vec::new();
         loop {
             if self.eat(".length()") || self.eat(".size()") {
@@ -167,11 +174,13 @@ impl<'a> Parser<'a> {
                 return Ok(value);
             }
         }
+
         if let Some(quote) = ["'", "\""].into_iter().find(|quote| self.eat(quote)) {
             return unescape(self.until(quote)?)
                 .map(Value::string)
                 .ok_or_else(|| self.expected("valid escapes"));
         }
+
         let error = self.expected("a text in quotes, a number, true, false or null");
         let digits = self.take(|it| it.is_ascii_digit() || "+-.eE".contains(it));
         digits

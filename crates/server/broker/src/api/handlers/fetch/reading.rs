@@ -143,10 +143,13 @@ impl Fetch {
         if self.is_enough(&found) || deadline == begun || everything.is_empty() {
             return found.parts;
         }
+
         let waiter = Arc::new(Waiter::default());
         self.watch(&waiter, &everything);
+
         // What changed before the registration wakes nobody.
         let mut changed = self.changed_since(&found);
+
         // Where records are that are not held while the fetch waits.
         let mut released = Vec::new();
         loop {
@@ -159,12 +162,14 @@ impl Fetch {
                     return found.parts;
                 }
             }
+
             released.append(&mut found.release_records());
             changed =
                 match tokio::time::timeout_at(found.wait_until(deadline), waiter.changed()).await {
                     Ok(changed) => changed,
                     Err(_) => return self.look_at(found, &released).await.parts,
                 };
+
             // First the registration, then another look: what is appended in between wakes the waiter.
             self.watch(&waiter, &changed);
         }
@@ -182,6 +187,7 @@ impl Fetch {
             // Before the look: what comes after it wakes the waiter.
             let not_led = self.register(&registration);
             let mut found = self.look_at(Parts::default(), &everything).await;
+
             // This broker may have begun to lead them between the two steps. Their records would not wake the session, so they stay due.
             not_led
                 .iter()
@@ -193,6 +199,7 @@ impl Fetch {
             {
                 return (self, found.parts);
             }
+
             // Records are not held while the fetch waits.
             let until = found.wait_until(deadline);
             drop(found);
@@ -204,6 +211,7 @@ impl Fetch {
             let Some(next) = sessions.registration(&admitted) else {
                 continue;
             };
+
             drop(sessions);
             registration = next;
             let context = self.context.clone();
@@ -305,6 +313,7 @@ impl Fetch {
                     || marks.last_stable_offset.0 != part.data.last_stable_offset
             })
         };
+
         let places = self.admitted.wanted.iter().zip(&found.parts).enumerate();
         places
             .filter(|(_, found)| has_changed(*found))
@@ -367,6 +376,7 @@ impl Fetch {
             // The consumer would wait here for records that another leader has.
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
+
         compare_epochs(interest.current_leader_epoch, source.leader_epoch())?;
         let limits = &self.limits;
         let log = source.log();
@@ -390,6 +400,7 @@ impl Fetch {
             },
             _ => (compare(log, interest)?, true),
         };
+
         // Read once: what is said of the marks and what is read up to them must agree while they move.
         let ReadBounds {
             high_watermark,
@@ -404,6 +415,7 @@ impl Fetch {
             records: Some(RecordBytes::new()),
             ..Default::default()
         };
+
         let mut part = Part {
             data,
             file: None,
@@ -412,6 +424,7 @@ impl Fetch {
             is_urgent: false,
             allowance: None,
         };
+
         let from = interest.fetch_offset;
         if let Some(diverging) = diverging {
             part.data.diverging_epoch = diverging;
@@ -419,6 +432,7 @@ impl Fetch {
             part.is_urgent = true;
             return Ok(part);
         }
+
         if let (Source::Leader(partition), Some(rack)) = (&source, &limits.rack)
             && let Some(nearest) = partition.nearest(rack, from, &self.context.node().image())
         {
@@ -426,6 +440,7 @@ impl Fetch {
             part.is_urgent = true;
             return Ok(part);
         }
+
         let upper_bound = match &limits.follower {
             Some(_) => log.log_end_offset(),
             None if limits.read_committed => last_stable_offset,
@@ -435,6 +450,7 @@ impl Fetch {
         if from >= upper_bound {
             return Ok(part);
         }
+
         let remote = match (&source, &limits.follower) {
             _ if !log.is_tiered() || from >= log.log_start_offset() => None,
             (_, Some(_)) => return Err(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE),
@@ -444,6 +460,7 @@ impl Fetch {
             (Source::Follower(_), None) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
         part.allowance = self.allowance(&source);
+
         let bytes_left = limits.max_bytes.saturating_sub(before.bytes);
         let bytes_left = match part.allowance {
             None | Some(Allowance::Unlimited) => bytes_left,
@@ -453,6 +470,7 @@ impl Fetch {
             }
             Some(_) => return Ok(part),
         };
+
         let max_bytes = usize::try_from(interest.max_bytes)
             .unwrap_or(0)
             .min(bytes_left);
@@ -460,6 +478,7 @@ impl Fetch {
         if max_bytes == 0 && !min_one_batch {
             return Ok(part);
         }
+
         let mut read = Read {
             from,
             max_bytes,
@@ -469,15 +488,18 @@ impl Fetch {
         if let Some(remote) = remote {
             return self.read_remote(remote, key, read, part);
         }
+
         // Asked only where there is damage: it takes the lock that producers need.
         let leads_alone =
             || matches!(&source, Source::Leader(partition) if !partition.has_others_in_sync());
+
         // Nobody has more than a leader that is the last one in sync. So followers get all that it can read.
         if limits.follower.is_some() && log.has_gap() && leads_alone() && is_damaged(log, read) {
             read.from = log
                 .offset_after_damage(from)
                 .map_err(|error| storage_error_code(&error))?;
         }
+
         // Compaction removes aborted records together with what the log tells about them.
         let found = log.read_together(|| {
             let offsets = self.read_records(log, read, &mut part)?;
@@ -494,6 +516,7 @@ impl Fetch {
             }
             error => storage_error_code(&error),
         })?;
+
         if log.missing_from(Offset::ZERO).is_some() {
             match &source {
                 Source::Leader(partition) if from < partition.first_offset() => {
@@ -507,6 +530,7 @@ impl Fetch {
                 _ => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
         }
+
         // The last records may be lost. If no other replica is about to lead with them, the reader is led past their offsets.
         if part.record_bytes() == 0
             && (if log.has_gap() {
@@ -520,6 +544,7 @@ impl Fetch {
                 .map_err(|error| storage_error_code(&error))?;
             part.data.records = Some(cover.into_iter().flat_map(|cover| cover.chunks).collect());
         }
+
         // More lies behind the end of the segment than one read can tell.
         part.is_urgent = part.record_bytes() > 0 && log.is_on_older_segment(from, upper_bound);
         Ok(part)
@@ -542,6 +567,7 @@ impl Fetch {
         {
             read.max_bytes = read.max_bytes.min(SHORT);
         }
+
         match remote.try_read(read) {
             Poll::Pending => part.is_loading = true,
             Poll::Ready(Ok((found, aborted))) => {
@@ -587,6 +613,7 @@ impl Fetch {
                 .copied()
                 .unwrap_or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED))?;
         }
+
         let topic = find_topic(topics, &key.topic).ok_or(match key.topic {
             TopicKey::Id(_) => ErrorCode::UNKNOWN_TOPIC_ID,
             TopicKey::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -632,6 +659,7 @@ impl Fetch {
         {
             found = log.find_in_files(read)?;
         }
+
         // A repeated read may find the records elsewhere.
         part.file = None;
         let (records, offsets) = match found {
@@ -730,6 +758,7 @@ fn compare(log: &Log, interest: &Interest) -> Result<Option<EpochEndOffset>, Err
     if from < log.earliest_offset() {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
+
     if interest.last_fetched_epoch != LeaderEpoch::NONE {
         let end = log
             .end_offset_for_epoch(interest.last_fetched_epoch)
@@ -741,6 +770,7 @@ fn compare(log: &Log, interest: &Interest) -> Result<Option<EpochEndOffset>, Err
             }));
         }
     }
+
     if from > log.log_end_offset() {
         Err(ErrorCode::OFFSET_OUT_OF_RANGE)
     } else {

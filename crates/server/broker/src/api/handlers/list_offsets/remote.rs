@@ -28,6 +28,7 @@ pub(super) async fn complete(
             else {
                 continue;
             };
+
             let needs_tier = match wanted.timestamp {
                 marker::LATEST | marker::EARLIEST_LOCAL => false,
                 // A follower must not wait for the bucket, and a lower bound does it no harm.
@@ -38,6 +39,7 @@ pub(super) async fn complete(
                 }
                 _ => partition.log.is_tiered(),
             };
+
             if needs_tier && answer.error_code == ErrorCode::NONE.0 {
                 let timeout = match u64::try_from(request.timeout_ms) {
                     Ok(ms @ 1..) => Duration::from_millis(ms),
@@ -51,6 +53,7 @@ pub(super) async fn complete(
             }
         }
     }
+
     let nothing = TimestampedOffset {
         timestamp: NO_TIMESTAMP,
         offset: Offset::NONE,

@@ -35,10 +35,12 @@ pub(super) async fn admit(
             admitted.push(batch);
             continue;
         };
+
         let adds = request.context.version() >= ADDS_PARTITION_FROM_VERSION;
         if adds {
             batch.append.first_sequence = FirstSequence::Zero;
         }
+
         let topic = batch.topic.name.clone();
         let partition = batch.target.clone();
         let target = GatedPartition {
@@ -51,6 +53,7 @@ pub(super) async fn admit(
             .or_default()
             .push((target, batch));
     }
+
     let services = all[0].context.connection.services.clone();
     for ((transactional_id, id, epoch, adds), batches) in by_entrant {
         let version = if adds { Version::V2 } else { Version::V1 };
@@ -83,6 +86,7 @@ fn refuse(request: &mut PendingProduce, batch: &ValidBatch, code: ErrorCode) {
         |topic| &topic.failed_produce_requests,
         1,
     );
+
     let topic_id = response.responses[batch.slot.topic].topic_id;
     note_refusal(
         context,

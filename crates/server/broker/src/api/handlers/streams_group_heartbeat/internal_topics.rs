@@ -50,6 +50,7 @@ async fn create_some(
             .map(|name| (name.clone(), why.to_owned()))
             .collect()
     };
+
     if !denied.is_empty() {
         return denied;
     }
@@ -78,6 +79,7 @@ async fn create_some(
         .map(|topic| (topic.name.clone(), ErrorCode(topic.error_code)))
         .collect();
     log.set_creation_results(&results);
+
     let mut failures = Vec::new();
     for topic in response.topics {
         match ErrorCode(topic.error_code) {

@@ -74,6 +74,7 @@ impl<'a> DeadLetterBatch<'a> {
                 }
             }
         }
+
         let count = self.builder.record_count().into();
         match self.builder.build() {
             batch if batch.len() > self.max_bytes => Err(ErrorCode::MESSAGE_TOO_LARGE.into()),
@@ -107,6 +108,7 @@ impl<'a> DeadLetterBatch<'a> {
             key: key.as_bytes(),
             value: Some(value.as_bytes()),
         });
+
         let mut record = NewRecord {
             timestamp: self.timestamp,
             key: key.as_deref(),
@@ -117,10 +119,12 @@ impl<'a> DeadLetterBatch<'a> {
         if !self.builder.is_empty() && size > self.max_bytes.min(TARGET_BYTES) {
             return false;
         }
+
         if size > self.max_bytes {
             tracing::warn!(%group, %partition, %offset, "a dead letter has only headers: its record exceeds max.message.bytes of the queue");
             (record.key, record.value) = (None, None);
         }
+
         self.size += BatchBuilder::size_of_record(&record);
         self.builder
             .append(&record)
@@ -160,10 +164,12 @@ impl Originals {
                 }
                 Err(error) => return Err(ShareError::new(storage_error_code(&error), error)),
             };
+
             // A new leader may not know yet that the record is committed.
             if offset >= read.upper_bound && !partition.knows_high_watermark() {
                 return Err(ErrorCode::OFFSET_NOT_AVAILABLE.into());
             }
+
             self.offsets = offset..offset.next();
             self.records.clear();
             if let Some(batch) = batch {
@@ -172,6 +178,7 @@ impl Originals {
                     .await
                     .unwrap_or_default();
             }
+
             if self.records.is_empty() {
                 tracing::warn!(partition = %partition.log.partition(), %offset, "a dead letter has only headers: its record is deleted or cannot be read");
             }

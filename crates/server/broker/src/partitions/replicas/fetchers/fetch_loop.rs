@@ -102,6 +102,7 @@ impl FetchLoop {
                 self.wait_for_changes(self.resting.first_end()).await;
                 continue;
             }
+
             let allowed = match self.allowance() {
                 Allowance::Unlimited => usize::MAX,
                 Allowance::Bytes(bytes) => bytes,
@@ -115,6 +116,7 @@ impl FetchLoop {
                     continue;
                 }
             };
+
             match self.fetch(allowed.min(room)).await {
                 Ok(response) => {
                     (self.failures, self.has_new) = (0, false);
@@ -160,6 +162,7 @@ impl FetchLoop {
             // A directory that has failed is offline, and the partition with it.
             let _ = flushed.await;
         }
+
         let now = Instant::now();
         for key in std::mem::take(&mut self.moved) {
             let next = partitions
@@ -229,6 +232,7 @@ impl FetchLoop {
             common,
             ..
         } = &*self.fetcher;
+
         if *lane == Lane::Throttled {
             let parts = response
                 .responses
@@ -257,6 +261,7 @@ impl FetchLoop {
         if !self.session.is_open() {
             self.connect_time = began.elapsed();
         }
+
         let result = self.fetch_on(&connection, max_bytes).await;
         let keeps_connection = matches!(
             result,
@@ -265,6 +270,7 @@ impl FetchLoop {
                     ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH
                 ))
         );
+
         if !keeps_connection {
             connection.hang_up();
         }
@@ -288,10 +294,13 @@ impl FetchLoop {
             }
             self.refused_since = None;
         }
+
         let version = connection.version_in::<FetchRequest>(&FETCH_VERSIONS)?;
         let wait = self.max_wait();
+
         // A new connection and a new session cost some round trips.
         let grace = MIN_GRACE.max(2 * self.connect_time);
+
         // The next request closes the session, so the leader refuses this one if it arrives later.
         let may_give_up = self.session.is_open() && wait > 2 * grace;
         let request = self.fetcher.request(self.session.ask(), wait, max_bytes);
@@ -300,6 +309,7 @@ impl FetchLoop {
             response = connection.request_in(&request, version) => response?,
             () = interruption(&self.fetcher, grace), if may_give_up => return Err(Problem::Interrupted),
         };
+
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => {
                 self.session.answered(response.session_id);
@@ -355,6 +365,7 @@ impl FetchLoop {
             _ if self.failures == 0 => tracing::info!(leader, %problem, "a leader does not answer"),
             _ => {}
         }
+
         self.failures += 1;
         let longest = self.fetcher.common.config.replica_fetch_backoff_ms;
         let backoff = Backoff {
@@ -362,6 +373,7 @@ impl FetchLoop {
             max: longest,
         };
         let pause = backoff.wait(self.failures, rand::random());
+
         if tokio::time::timeout(pause, interruption(&self.fetcher, Duration::ZERO))
             .await
             .is_ok()
@@ -385,10 +397,12 @@ impl FetchLoop {
                 else {
                     continue;
                 };
+
                 self.moved.insert(key);
                 if data.error_code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE.0 {
                     tiered.push(followed);
                 }
+
                 if followed
                     .tier
                     .get()
@@ -400,6 +414,7 @@ impl FetchLoop {
                         data.error_code = ErrorCode::REPLICA_NOT_AVAILABLE.0;
                     }
                 }
+
                 match read(data, position) {
                     // Something is missing here, and perhaps there, too.
                     Some((Answer::Records { .. }, records))
@@ -415,6 +430,7 @@ impl FetchLoop {
                 }
             }
         }
+
         if !tiered.is_empty() {
             // These rest, while their own tasks ask the bucket.
             for (key, start) in Box::pin(self.fetcher.list(&tiered, EARLIEST_LOCAL)).await {
@@ -424,6 +440,7 @@ impl FetchLoop {
                     .inspect(|tier| tier.skip_to(start));
             }
         }
+
         if out_of_range.is_empty() {
             return;
         }
@@ -431,6 +448,7 @@ impl FetchLoop {
         let starts = self.fetcher.list(&followed, EARLIEST).await;
         let ends = self.fetcher.list(&followed, LATEST).await;
         let now = (Instant::now(), unix_ms());
+
         for (followed, position) in out_of_range {
             let answer = match (starts.get(&followed.key), ends.get(&followed.key)) {
                 (Some(&start), Some(&end)) => Answer::OutOfRange { start, end },

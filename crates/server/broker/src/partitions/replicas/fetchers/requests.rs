@@ -59,6 +59,7 @@ impl Fetcher {
             session_epoch,
             ..Default::default()
         };
+
         for ((topic_id, partition), position) in positions {
             let partition = FetchPartition {
                 partition,
@@ -69,6 +70,7 @@ impl Fetcher {
                 partition_max_bytes: bytes(config.replica_fetch_max_bytes),
                 ..Default::default()
             };
+
             match request
                 .topics
                 .last_mut()
@@ -82,6 +84,7 @@ impl Fetcher {
                 }),
             }
         }
+
         for (topic_id, partition) in forgotten {
             match request
                 .forgotten_topics_data
@@ -113,6 +116,7 @@ impl Fetcher {
                 timestamp: end,
             }],
         };
+
         let request = ListOffsetsRequest {
             replica_id: self.common.node_id.0,
             topics: followed.iter().map(topic).collect(),
@@ -122,6 +126,7 @@ impl Fetcher {
         let Ok(response) = self.common.peers.ask(self.leader, purpose, &request).await else {
             return BTreeMap::new();
         };
+
         let answers = response
             .topics
             .into_iter()
@@ -156,6 +161,7 @@ impl Fetcher {
         {
             return Ok(Some(refused.error_message.unwrap_or_default().to_string()));
         }
+
         let request = MetadataRequest {
             topics: Some(Vec::new()),
             ..Default::default()
@@ -175,6 +181,7 @@ pub(super) fn read(data: PartitionData, asked: &FetchPosition) -> Option<(Answer
         ErrorCode::OFFSET_OUT_OF_RANGE => return None,
         _ => return refused,
     }
+
     if data.diverging_epoch.end_offset >= 0 {
         let end = EpochEnd {
             epoch: LeaderEpoch(data.diverging_epoch.epoch),
@@ -182,6 +189,7 @@ pub(super) fn read(data: PartitionData, asked: &FetchPosition) -> Option<(Answer
         };
         return Some((Answer::Diverging(end), Bytes::new()));
     }
+
     let mut records = data.records.unwrap_or_default().into_bytes();
     let before = asked.last_epoch.unwrap_or(LeaderEpoch::NONE);
     let mut end = asked.offset;
@@ -194,12 +202,14 @@ pub(super) fn read(data: PartitionData, asked: &FetchPosition) -> Option<(Answer
         end = batch.next_offset();
         newest_epoch = newest_epoch.max(Some(epoch));
     }
+
     if !is_in_order {
         // The disk of the leader may have changed some.
         records = records::with_true_epochs(records, before, asked.leader_epoch);
         let batches = Batches::new(records.clone()).map_while(Result::ok);
         newest_epoch = batches.map(|batch| batch.partition_leader_epoch).max();
     }
+
     let answer = Answer::Records {
         end,
         newest_epoch,

@@ -51,6 +51,7 @@ impl PausedMoves {
                 room => bytes = bytes.min(room),
             }
         }
+
         if let Some(log) = newly_paused {
             tracing::warn!(
                 partition = %log.partition(), partitions = paused.len(),
@@ -59,6 +60,7 @@ impl PausedMoves {
         } else if paused.is_empty() && !self.0.is_empty() {
             tracing::info!(partitions = self.0.len(), "moves are no longer paused");
         }
+
         state.paused_moves.fetch_add(paused.len(), Relaxed);
         state.paused_moves.fetch_sub(self.0.len(), Relaxed);
         let changed = self.0.symmetric_difference(&paused).copied().collect();

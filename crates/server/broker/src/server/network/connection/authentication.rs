@@ -85,6 +85,7 @@ impl Connection<'_> {
                     listener.timeout
                 )),
             };
+
         match identified {
             Ok(principal) => {
                 self.set_principal(principal, TLS);
@@ -124,10 +125,12 @@ impl Connection<'_> {
             .map(|listener| (listener.failure_delay, listener.timeout))
             .unwrap_or_default();
         self.now = Instant::now();
+
         let deadline = self
             .authenticated_by
             .unwrap_or(self.now + time.min(transport::FOREVER));
         self.authenticated_by = (!is_authenticated).then_some(deadline);
+
         let outcome = match progress {
             Progress::Continues => Ok(()),
             Progress::Authenticated(principal) => {

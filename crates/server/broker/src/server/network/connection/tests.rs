@@ -51,6 +51,7 @@ async fn who_waits_for_a_slow_disk_is_not_closed_for_others() {
     for _ in 0..6 {
         producer.send(9, &request);
     }
+
     wait_until_used(&server, 5_400_000);
     let mut other = server.connect();
     let waiting = thread::spawn(move || other.try_ask(9, &request));
@@ -75,6 +76,7 @@ async fn a_long_request_waits_for_memory() {
         (wire, frame, 200_000)
     });
     wait_until_used(&server, 4_000_000);
+
     let mut last = server.connect();
     let waiting = thread::spawn(move || last.try_ask(9, &request));
     let begun = Instant::now();
@@ -85,6 +87,7 @@ async fn a_long_request_waits_for_memory() {
             assert!(!wire.is_closed_within(Duration::from_millis(20)));
         }
     }
+
     assert!(!waiting.is_finished(), "there is no room for it");
     for (mut wire, frame, sent) in uploads {
         wire.send_bytes(&frame[sent..]);

@@ -100,6 +100,7 @@ fn an_acl_that_could_never_apply_is_refused() {
             .into(),
         )
         .unwrap();
+
     let invalid = vec![
         read_acl(""),
         with_host(""),
@@ -152,6 +153,7 @@ fn each_user_has_one_result_and_keys_in_place_of_the_password() {
         salt: "salt".into(),
         salted_password: salted.clone(),
     };
+
     let upsertions = [
         ("a", 1, 4096),
         ("b", 1, 4095),
@@ -160,6 +162,7 @@ fn each_user_has_one_result_and_keys_in_place_of_the_password() {
         ("d", 2, 4096),
         ("e", 2, 16385),
     ];
+
     let delete = |name: &str| {
         vec![ScramCredentialDeletion {
             name: name.into(),
@@ -177,6 +180,7 @@ fn each_user_has_one_result_and_keys_in_place_of_the_password() {
         .collect();
     assert_eq!(codes, [0, 93, 33, 92, 93, 91]);
     assert_eq!(image.scram_credentials().count(), 1);
+
     let stored = image.scram_credential("a", ScramMechanism::Sha256).unwrap();
     assert_eq!(
         stored.stored_key,
@@ -220,6 +224,7 @@ fn the_quotas_of_an_entity_change_together_or_not_at_all() {
             .error_code
             == 0
     };
+
     let user = [("user", "a")];
     let rate = ("producer_byte_rate", Some(5.0));
     assert!(alter(
@@ -234,6 +239,7 @@ fn the_quotas_of_an_entity_change_together_or_not_at_all() {
         &[("connection_creation_rate", Some(1.0))],
         true
     ));
+
     for value in [0.0, -1.0, 1.5, 1e19, f64::NAN] {
         assert!(!alter(
             &user,
@@ -244,12 +250,14 @@ fn the_quotas_of_an_entity_change_together_or_not_at_all() {
             false
         ));
     }
+
     assert!(!alter(&user, &[rate, rate], false));
     assert!(!alter(
         &user,
         &[("connection_creation_rate", Some(1.0))],
         false
     ));
+
     for entity in [
         &[][..],
         &[("user", "")],
@@ -259,6 +267,7 @@ fn the_quotas_of_an_entity_change_together_or_not_at_all() {
     ] {
         assert!(!alter(entity, &[], false), "{entity:?}");
     }
+
     let values = imbl::OrdMap::unit(Text::from("producer_byte_rate"), 5.0);
     let entity = QuotaEntity::new(vec![("user".into(), Some("a".into()))]);
     assert_eq!(image.quotas().collect::<Vec<_>>(), [(&entity, &values)]);

@@ -32,17 +32,20 @@ pub(super) fn matching(
             .collect::<Vec<_>>()
             .join(" AND ")
     );
+
     let sources = sources(clause, &all[0]);
     if kinds == (SourceKind::Table, SourceKind::Stream) {
         return Err(Error::new(format!(
             "Invalid join order: table-stream joins are not supported; only stream-table joins. {sources}"
         )));
     }
+
     if kinds == (SourceKind::Stream, SourceKind::Table) && clause.join.kind == JoinKind::Full {
         return Err(Error::new(format!(
             "Invalid join type: full-outer join not supported for stream-table join. {sources}"
         )));
     }
+
     let (keys, others) = if kinds.1 == SourceKind::Stream {
         (all, Vec::new())
     } else {
@@ -60,6 +63,7 @@ pub(super) fn matching(
             Error::new(format!("Invalid join condition: {rule}. {got}")).hint(hint)
         })?
     };
+
     let is_keyed = left
         .key_of(keys.iter().map(|criteria| &criteria.left))
         .is_some();
@@ -70,11 +74,13 @@ pub(super) fn matching(
     for criteria in keys.iter().chain(&others) {
         check_types(clause, left, right, criteria)?;
     }
+
     if left.stage.window.is_some() {
         check_windowed(
             is_keyed && keys.len() == 1 && right.key_of(std::iter::once(&keys[0].right)).is_some(),
         )?;
     }
+
     check_within(clause, kinds)?;
     let others: Vec<Expression> = others.iter().map(Criteria::equality).chain(rest).collect();
     if !others.is_empty() && matches!(clause.join.kind, JoinKind::Right | JoinKind::Full) {
@@ -86,6 +92,7 @@ pub(super) fn matching(
             Error::new(message).advise("Use a LEFT JOIN, or put the other conditions into WHERE.")
         );
     }
+
     Ok(Matching {
         keys,
         others,
@@ -173,12 +180,14 @@ pub(super) fn check_types(
             clause.functions,
         )
     };
+
     let is_stream = left.stage.kind == SourceKind::Stream;
     let left = kind(left, &criteria.left)?;
     let right = kind(right, &criteria.right)?;
     if left == right {
         return Ok(());
     }
+
     let (first, second) = criteria.as_written(
         format!("{}{{{left}}}", criteria.left),
         format!("{}{{{right}}}", criteria.right),

@@ -118,10 +118,12 @@ impl Clause<'_> {
         ) {
             return needs_event_time("FOR SYSTEM_TIME AS OF", time);
         }
+
         if !has_versions(&right.stage.step) {
             return Err(Error::new("FOR SYSTEM_TIME AS OF needs a table with a topic, or a deduplication that keeps the last row.")
                 .advise("Store the subquery with CREATE TABLE ... AS SELECT."));
         }
+
         let key = self.suggested_key(&left, &matching.keys);
         let right_columns = right.stage.columns.clone();
         let mut left = self.input(left, "Left");
@@ -138,6 +140,7 @@ impl Clause<'_> {
         } else {
             Some(DAY_MS)
         };
+
         let stage = self.operated(left, right, operator, Vec::new())?;
         Ok(Side {
             stage: self.matched(stage, &matching.others, &right_columns),
@@ -199,6 +202,7 @@ impl Clause<'_> {
         if within.is_some() {
             check_within(self, (SourceKind::Stream, SourceKind::Stream))?;
         }
+
         let reach = [
             (left, right, within.map(|it| it.after)),
             (right, left, within.map(|it| it.before)),
@@ -214,12 +218,14 @@ impl Clause<'_> {
                 .chain(given.map(|it| it.milliseconds()))
                 .min()
         });
+
         if reach.contains(&None) && !options.has_retention {
             let hint = format!(
                 "Or limit the event times in ON from both sides: b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + 60000. Or {SET_RETENTION}"
             );
             return Err(Error::new(NEEDS_WITHIN).advise(&hint));
         }
+
         let reach = reach.map(|reach| reach.or(options.retention_ms));
         let waits = |side: usize, kind| {
             reach[side].is_none() && [kind, JoinKind::Full].contains(&self.join.kind)
@@ -252,6 +258,7 @@ impl Clause<'_> {
             .chain(query.clause_values())
             .flat_map(Expression::parts)
             .collect();
+
         for alias in &self.names.sources {
             let is_own = |source: &Option<String>| {
                 source.as_ref().is_none_or(|source| *source == alias.name)
@@ -260,6 +267,7 @@ impl Clause<'_> {
                 .select
                 .iter()
                 .any(|item| matches!(item, SelectItem::All { source, .. } if is_own(source)));
+
             for column in alias.columns() {
                 let is_in_star = !is_system_column(&column.name)
                     || alias.subquery.is_some()
@@ -277,6 +285,7 @@ impl Clause<'_> {
                 }
             }
         }
+
         OperatorInput::new(
             side.stage,
             &format!("{}/{name}", self.context),
