@@ -1,44 +1,21 @@
 //! The connectors that come with the program. They depend on `connect_api`, not on the worker.
 //!
-//! `database` has the URLs, TLS and drivers for [`jdbc`] and [`cdc`]; each driver is a cargo feature. `service` has what the sinks for HTTP
-//! services share; no cloud SDK is used.
-//!
-//! Invariants:
-//! - The position of a JDBC source never passes a row that can still appear, and a JDBC sink's rows are committed before it says so.
-//! - A database releases its log only up to a committed offset, and a gap in the log fails the task.
-//! - A group that moves to a translated offset in a [`mirror`] misses no record.
+//! Each kind of system has a crate of its own in `crates/plugins`, and this one exports them all.
+//! Their log lines have targets below `mainstem_connectors`, so that one logger controls them.
+//! Each database driver is a Cargo feature.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-#[cfg_attr(
-    not(feature = "databases"),
-    allow(dead_code, unused_imports, reason = "only the drivers use some of it")
-)]
-pub mod cdc;
-#[cfg_attr(
-    not(feature = "databases"),
-    allow(dead_code, unused_imports, reason = "only the drivers use some of it")
-)]
-mod database;
 pub mod datagen;
-pub mod elasticsearch;
 pub mod file;
-pub mod firebase;
-mod hex;
-pub mod http;
-#[cfg_attr(
-    not(feature = "databases"),
-    allow(dead_code, unused_imports, reason = "only the drivers use some of it")
-)]
-pub mod jdbc;
-mod kafka;
-pub mod mirror;
-pub mod mongodb;
-mod service;
-pub mod snowflake;
 #[cfg(test)]
 mod tests;
+
+pub use database_connectors::{cdc, jdbc};
+pub use http_connectors::{elasticsearch, firebase, http, snowflake};
+pub use mirror_connectors as mirror;
+pub use mongodb_connectors as mongodb;
 
 use connect_api::plugin::ConnectorPlugin;
 

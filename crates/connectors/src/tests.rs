@@ -1,10 +1,21 @@
-//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-connectors --lib reference` writes the reference page again.
-
-use crate::database::{address::Dialect, parameters};
-use std::{fs, path::Path};
+use std::{os::unix::fs::symlink, path::Path};
 
 #[test]
 fn every_obeyed_setting_is_read() {
+    // One folder with links to the sources of this crate and of those that it exports.
+    let sources = tempfile::tempdir().unwrap();
+    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
+    symlink(own.join("src"), sources.path().join("own")).unwrap();
+    for name in [
+        "connector_support",
+        "database_connectors",
+        "http_connectors",
+        "mirror_connectors",
+        "mongodb_connectors",
+    ] {
+        symlink(own.join("../plugins").join(name), sources.path().join(name)).unwrap();
+    }
+
     for plugin in crate::all() {
         let policy = plugin.connector.definition.policy();
         assert!(
@@ -14,40 +25,6 @@ fn every_obeyed_setting_is_read() {
         );
         // `ProxyKeys` declares and reads its settings from one mention.
         let keys = policy.obeyed().filter(|key| !key.contains("proxy."));
-        testkit::check_settings_are_read(keys, concat!(env!("CARGO_MANIFEST_DIR"), "/src"));
+        testkit::check_settings_are_read(keys, sources.path());
     }
-}
-
-#[test]
-fn the_reference_page_is_fresh() {
-    let mut page = "# Settings of the connectors
-
-[Each connector has a page](connectors/README.md) with its settings. This page has what the connectors for databases share, and is generated from the code.
-
-## Parameters of JDBC URLs
-
-A parameter stands behind `?` in `connection.url`, or is a setting with the prefix `connection.`. The case of its name does not count. `user` and `password` are read
-from the URL, too. A refused parameter is accepted with a value that asks for what the connector does anyway.
-"
-    .to_owned();
-
-    for (name, dialect) in [
-        ("PostgreSQL", Dialect::Postgres),
-        ("MySQL and MariaDB", Dialect::Mysql),
-        ("SQLite", Dialect::Sqlite),
-    ] {
-        page += &format!("\n### {name}\n\n{}", parameters::to_markdown(dialect));
-    }
-
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/connector-settings.md");
-    if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
-        fs::write(&path, &page).unwrap();
-    }
-
-    let is_fresh = fs::read_to_string(&path).is_ok_and(|committed| committed == page);
-    assert!(
-        is_fresh,
-        "docs/reference/connector-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
-    );
 }

@@ -1,5 +1,6 @@
 //! One source and one sink for files, over a folder, HDFS and object stores, in lines, CSV, JSON, Avro and Parquet. The source also reads ORC.
-//! The sink for Iceberg tables builds on the same stores and formats.
+//! The stores and formats are in the crate `file_io`. [`all`] also returns the sink for Iceberg tables,
+//! from `iceberg_sink`. Both crates log with targets below `mainstem_files`.
 //!
 //! Each connector class only translates its settings into the plan of the source or of the sink. Stores and formats block, so a
 //! task does its work on a thread for blocking calls.
@@ -14,26 +15,21 @@
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-mod blocking;
-mod format;
-mod iceberg;
-mod settings;
 mod sink;
 mod source;
-mod store;
 #[cfg(test)]
 mod tests;
 
 use connect_api::plugin::ConnectorPlugin;
 
 #[doc(hidden)]
-pub use format::fuzz;
+pub use file_io::format::fuzz;
 
 /// Returns all connectors for files, for a worker's catalogue.
 pub fn all() -> Vec<ConnectorPlugin> {
     let mut all = source::plugins();
     all.extend(sink::plugins());
-    all.push(iceberg::plugin());
+    all.push(iceberg_sink::plugin());
     all.into_iter()
         .map(ConnectorPlugin::declaring_resources)
         .collect()

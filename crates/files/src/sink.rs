@@ -14,11 +14,6 @@ mod target;
 pub(crate) use plan::unknown_format;
 pub(crate) use target::Target;
 
-use crate::{
-    blocking::Blocking,
-    settings::{now_ms, refusal},
-    store::{Store, if_found},
-};
 use base::CollectOrdered;
 use client::TopicPartition;
 use connect_api::{
@@ -30,6 +25,11 @@ use connect_api::{
     plugin::ConnectorPlugin,
     progress::Progress,
     record::SinkRecord,
+};
+use file_io::{
+    blocking::Blocking,
+    settings::{now_ms, refusal},
+    store::{Store, if_found},
 };
 use origin::Origin;
 use partition::Partition;
@@ -241,7 +241,7 @@ struct Sink {
 }
 
 impl Sink {
-    fn store(&mut self) -> crate::store::Result<Arc<dyn Store>> {
+    fn store(&mut self) -> file_io::store::Result<Arc<dyn Store>> {
         let store = self
             .store
             .take()

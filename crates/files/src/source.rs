@@ -14,7 +14,6 @@ mod scanner;
 mod spooldir;
 mod spooldir_schema;
 
-use crate::blocking::Blocking;
 use client::ByteCount;
 use connect_api::{
     Result,
@@ -24,6 +23,7 @@ use connect_api::{
     record::{Document, SourceOffsets, SourceRecord},
     transactions::ExactlyOnceSupport,
 };
+use file_io::blocking::Blocking;
 use plan::Plan;
 use scanner::Scanner;
 use std::{sync::Arc, time::Duration};

@@ -2,7 +2,6 @@
 
 mod disruptions;
 mod formats;
-mod iceberg;
 mod settings;
 mod sink;
 mod source;
@@ -83,7 +82,7 @@ impl Source {
                 for record in records {
                     let value = &record.record.value;
                     self.seen.push(
-                        crate::format::json::to_text(value.schema.as_deref(), &value.value)
+                        file_io::format::json::to_text(value.schema.as_deref(), &value.value)
                             .unwrap(),
                     );
                     offsets.extend(record.offset.map(|offset| (record.partition, offset)));

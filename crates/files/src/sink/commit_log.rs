@@ -9,12 +9,12 @@
 //! A commit names its cluster, its topic and its `topics.dir`, since connectors of one name can share a store.
 
 use super::{content::Content, plan::Plan};
-use crate::store::{self, Entry, ErrorKind, Store, if_found};
 use connect_api::{
     Error, Result,
     loss::{Fingerprint, TopicChange, TopicIdentity},
     record::SinkRecord,
 };
+use file_io::store::{self, Entry, ErrorKind, Store, if_found};
 use serde_json::{Value as Json, json};
 
 /// How many commits stay, so that a listing which races with a commit still shows a recent one.

@@ -1,6 +1,6 @@
 //! The bytes of a file that is not in the store yet: in memory, or in a temporary file that the files of a partition share.
 
-use crate::format::Writer;
+use file_io::format::Writer;
 use flate2::{Compression, read::GzEncoder};
 use std::{
     fs::File,

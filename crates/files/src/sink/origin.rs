@@ -1,8 +1,8 @@
 //! What the worker knows of a partition, and whether its commit log agrees with that.
 
 use super::commit_log::CommitLog;
-use crate::format::crc32;
 use connect_api::loss::{CommittedPosition, TopicIdentity};
+use file_io::format::crc32;
 
 #[derive(Clone, Default)]
 pub(super) struct Origin {

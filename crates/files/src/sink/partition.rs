@@ -9,9 +9,9 @@ use super::{
     plan::Plan,
     projection,
 };
-use crate::store::{Store, if_found};
 use client::TopicPartition;
 use connect_api::{Error, Result, loss::Fingerprint, record::SinkRecord};
+use file_io::store::{Store, if_found};
 use schema::data::{Schema, Value};
 use std::{collections::HashMap, fs::File, sync::Arc};
 

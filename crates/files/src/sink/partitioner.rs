@@ -1,6 +1,5 @@
 //! Confluent's partitioners, which choose the folder of a record.
 
-use crate::settings::{number, refusal, simple_name, zone};
 use connect_api::{
     config_def::{
         Config, Key,
@@ -8,6 +7,7 @@ use connect_api::{
     },
     record::Record,
 };
+use file_io::settings::{number, refusal, simple_name, zone};
 use java::SimpleDateFormat;
 use jiff::{Timestamp, tz::TimeZone};
 use schema::data::{Value, View};

@@ -5,11 +5,6 @@ use super::{
     partitioner::{Partitioner, escape},
     projection::Compatibility,
 };
-use crate::{
-    format::{WriteFormat, avro, parquet::Encoding},
-    settings::{Condition, flag, number, refusal, simple_name, with_conditions},
-    store::{Access, Location},
-};
 use client::TopicPartition;
 use connect_api::{
     Error, Result,
@@ -18,6 +13,11 @@ use connect_api::{
         keys::{choice, optional, required, text},
         tolerates_errors,
     },
+};
+use file_io::{
+    format::{WriteFormat, avro, parquet::Encoding},
+    settings::{Condition, flag, number, refusal, simple_name, with_conditions},
+    store::{Access, Location},
 };
 use parquet::basic::Compression;
 use schema::avro::Style;

@@ -1,15 +1,15 @@
 //! The settings with which Confluent's connectors name their store.
 
-use crate::{
-    settings::refusal,
-    store::{Access, Location, azure, gcs, hdfs, s3},
-};
 use connect_api::{
     Result,
     config_def::{
         Config, Key, Policy,
         keys::{optional, required, text},
     },
+};
+use file_io::{
+    settings::refusal,
+    store::{Access, Location, azure, gcs, hdfs, s3},
 };
 
 /// A family of Confluent's connectors.

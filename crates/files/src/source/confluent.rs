@@ -4,11 +4,7 @@ use super::{
     path_columns::Scope,
     plan::{Plan, Selection},
 };
-use crate::{
-    format::{Precision, ReadFormat, charset::Charset, csv, json, lines},
-    settings::{Condition, number, refusal, simple_name, with_conditions},
-    sink::Target,
-};
+use crate::sink::Target;
 use connect_api::{
     Result,
     config_def::{
@@ -16,6 +12,10 @@ use connect_api::{
         keys::{choice, list, required, text},
     },
     plugin::ConnectorPlugin,
+};
+use file_io::{
+    format::{Precision, ReadFormat, charset::Charset, csv, json, lines},
+    settings::{Condition, number, refusal, simple_name, with_conditions},
 };
 use java::regex::AnchoredPattern;
 use schema::data::Schema;

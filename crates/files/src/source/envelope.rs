@@ -1,14 +1,14 @@
 //! What the SpoolDir sources add to the value of a record.
 
 use super::spooldir_schema;
-use crate::{
-    settings::refusal,
-    store::{Entry, Location},
-};
 use connect_api::{
     Result,
     config_def::Config,
     record::{Header, Record},
+};
+use file_io::{
+    settings::refusal,
+    store::{Entry, Location},
 };
 use schema::data::{Data, Schema, Value};
 use std::sync::Arc;

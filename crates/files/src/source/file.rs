@@ -5,13 +5,13 @@ use super::{
     plan::{Plan, Route},
     progress::Progress,
 };
-use crate::{
-    format::{Fault, Input, Item, Reader, json::Survey},
-    store::Entry,
-};
 use connect_api::{
     Error,
     record::{Header, Record, SourcePartition, SourceRecord},
+};
+use file_io::{
+    format::{Fault, Input, Item, Reader, json::Survey},
+    store::Entry,
 };
 use schema::data::{Data, Schema, Value};
 use std::time::Instant;

@@ -5,7 +5,15 @@ use super::{
     plan::{Cleanup, Destination, Plan, Selection, expand},
     spooldir_schema,
 };
-use crate::{
+use connect_api::{
+    Result,
+    config_def::{
+        Config, ConfigDef, Key, Policy, Type,
+        keys::{choice, list, optional, required, text},
+    },
+    plugin::ConnectorPlugin,
+};
+use file_io::{
     format::{
         Precision, ReadFormat,
         charset::Charset,
@@ -15,14 +23,6 @@ use crate::{
     },
     settings::{Condition, flag, number, refusal, simple_name, with_conditions},
     store::{Access, Location, azure, gcs, hdfs, s3},
-};
-use connect_api::{
-    Result,
-    config_def::{
-        Config, ConfigDef, Key, Policy, Type,
-        keys::{choice, list, optional, required, text},
-    },
-    plugin::ConnectorPlugin,
 };
 use java::regex::Pattern;
 use schema::data::Schema;

@@ -2,8 +2,8 @@
 //!
 //! They are optional strings, since `007` and `7` name different folders.
 
-use crate::store::Location;
 use connect_api::config_def::{Config, Key, keys::choice};
+use file_io::store::Location;
 use percent_encoding::percent_decode_str;
 use schema::data::{Data, Schema, Text, Value};
 use std::sync::Arc;

@@ -1,14 +1,14 @@
 //! What a source reads and how, whichever class has configured it.
 
 use super::{envelope::Envelope, path_columns::Scope, progress::Progress};
-use crate::{
-    format::{Fault, Input, MAX_MEMORY_KEY, ReadFormat, codec, magic::Container},
-    settings::{now_ms, number, refusal},
-    store::{Access, Entry, Location, if_found},
-};
 use connect_api::{
     Result,
     config_def::{Config, Key, keys::optional, tolerates_errors},
+};
+use file_io::{
+    format::{Fault, Input, MAX_MEMORY_KEY, ReadFormat, codec, magic::Container},
+    settings::{now_ms, number, refusal},
+    store::{Access, Entry, Location, if_found},
 };
 use host::{files::OsFileSystem, machine};
 use java::{

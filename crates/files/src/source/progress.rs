@@ -1,10 +1,10 @@
 //! How far a file was read, and whether the file that is there now is still that file.
 
-use crate::{
+use connect_api::record::SourceOffset;
+use file_io::{
     format::{self, Bookmark, CHUNK_SIZE, Input},
     store::Entry,
 };
-use connect_api::record::SourceOffset;
 use std::io;
 
 /// How many bytes at the start and at the end of a file its fingerprint covers.

@@ -10,16 +10,16 @@ use super::{
     plan::{Cleanup, Plan, Route, Selection},
     progress::{MAX_CHECKSUM_BYTES, Progress},
 };
-use crate::{
-    format::{CHUNK_SIZE, Fault, Input, json::Survey},
-    settings::now_ms,
-    store::{self, Entry, ErrorKind, Location, Store, if_found},
-};
 use connect_api::{
     Error, Result,
     record::{
         Document, Header, Record, SourceOffsets, SourcePartition, SourceRecord, offset_tombstone,
     },
+};
+use file_io::{
+    format::{CHUNK_SIZE, Fault, Input, json::Survey},
+    settings::now_ms,
+    store::{self, Entry, ErrorKind, Location, Store, if_found},
 };
 use schema::data::{Data, Schema};
 use std::{

@@ -6,7 +6,15 @@ use super::{
     plan::{Cleanup, Destination, Plan, Selection},
     spooldir_schema,
 };
-use crate::{
+use connect_api::{
+    Result,
+    config_def::{
+        Config, ConfigDef, Key, Policy,
+        keys::{choice, list, optional, required, text},
+    },
+    plugin::ConnectorPlugin,
+};
+use file_io::{
     format::{
         ReadFormat,
         charset::Charset,
@@ -17,14 +25,6 @@ use crate::{
     },
     settings::{Condition, flag, number, refusal, with_conditions, zone},
     store::{Entry, Location},
-};
-use connect_api::{
-    Result,
-    config_def::{
-        Config, ConfigDef, Key, Policy,
-        keys::{choice, list, optional, required, text},
-    },
-    plugin::ConnectorPlugin,
 };
 use java::{regex::AnchoredPattern, time::DateTimeFormatter};
 use schema::data::Schema;
@@ -239,7 +239,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
             .non_empty_string(key)
             .ok_or_else(|| refusal(key, "is needed, unless cleanup.policy is DELETE or NONE"))?;
         let location = Location::parse(text).map_err(|reason| refusal(key, reason))?;
-        crate::store::Access::default().require(&location)?;
+        file_io::store::Access::default().require(&location)?;
         if location.store != "file:" {
             return Err(refusal(
                 key,

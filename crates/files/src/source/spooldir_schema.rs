@@ -1,10 +1,10 @@
 //! Pure: reads the JSON in which SpoolDir's settings describe a schema.
 
-use crate::{
+use connect_api::config_def::Config;
+use file_io::{
     format::typed::{self, Dates},
     settings::refusal,
 };
-use connect_api::config_def::Config;
 use schema::data::Schema;
 use serde_json::Value as Json;
 use std::sync::Arc;

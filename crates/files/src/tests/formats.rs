@@ -1,4 +1,4 @@
-use crate::format::{
+use file_io::format::{
     Fault, Input, Item, Precision, ReadFormat, WriteFormat,
     avro::{Codec, Encoding},
     charset::Charset,
@@ -310,7 +310,7 @@ fn binary_formats() -> Vec<(WriteFormat, ReadFormat)> {
     };
     let parquet = |codec| {
         (
-            WriteFormat::Parquet(crate::format::parquet::Encoding::new(codec)),
+            WriteFormat::Parquet(file_io::format::parquet::Encoding::new(codec)),
             ReadFormat::Parquet(Precision::Exact),
         )
     };
@@ -561,7 +561,7 @@ fn a_page_of_parquet_has_the_size_that_it_claims() {
         Compression::ZSTD(Default::default()),
     ] {
         let file = write(&mut WriteFormat::Parquet(
-            crate::format::parquet::Encoding::new(codec),
+            file_io::format::parquet::Encoding::new(codec),
         ));
         let end = 8 + file[7..].iter().position(|byte| *byte < 0x80).unwrap();
         for (size, reason) in [

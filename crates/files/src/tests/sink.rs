@@ -177,7 +177,7 @@ async fn records_of_a_topic_that_was_created_again_are_not_taken_for_written_one
     let folder = tempdir().unwrap();
     let mut new = numbers(0..4);
     sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap();
-    new[0].record.timestamp = Some(crate::settings::now_ms() + 60_000);
+    new[0].record.timestamp = Some(file_io::settings::now_ms() + 60_000);
     let error = sink(folder.path(), &[]).put(&new).await.unwrap_err();
     assert!(
         !error.is_retriable() && error.to_string().contains("the topic was created anew"),

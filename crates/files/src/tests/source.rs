@@ -688,7 +688,7 @@ async fn the_memory_for_parquet_and_avro_has_a_setting() {
     let schema = br#"{"type":"record","name":"r","fields":[{"name":"a","type":{"type":"array","items":"null"}},{"name":"b","type":"bytes"}]}"#;
     let long = |number: usize| {
         let mut bytes = Vec::new();
-        crate::format::avro::write_long(number as i64, &mut bytes);
+        file_io::format::avro::write_long(number as i64, &mut bytes);
         bytes
     };
     let sized = |bytes: &[u8]| [&long(bytes.len())[..], bytes].concat();

@@ -9,6 +9,7 @@
 
 mod byte_count;
 mod collect;
+pub mod hex;
 mod identifiers;
 mod offset;
 mod sort;

@@ -386,11 +386,16 @@ mod tests {
             // No server has simulations in it.
             let is_apart = ["telemetry", "simulation"].contains(&name.as_str());
             if manifest.contains("\ntracing.workspace") && !is_apart {
-                // `sql_topology` writes its lines as a module of `sql`.
-                let target = format!(
-                    "mainstem_{}",
-                    if name == "sql_topology" { "sql" } else { &name }
-                );
+                // Some crates write their lines under the name of the crate that exports them.
+                let logger = match name.as_str() {
+                    "sql_topology" => "sql",
+                    "file_io" | "iceberg_sink" => "files",
+                    name if name.ends_with("_connectors") || name == "connector_support" => {
+                        "connectors"
+                    }
+                    name => name,
+                };
+                let target = format!("mainstem_{logger}");
                 assert!(LOGGERS.contains(&target.as_str()), "{target}");
             }
         }

@@ -1,15 +1,15 @@
 //! Finds the files that have something to be done, and forgets those that are gone.
 
 use super::{FileState, POLL_TIME, QueuedFile, Scanner};
-use crate::{
-    settings::now_ms,
-    source::{
-        plan::{expand, expand_previous},
-        progress::Progress,
-    },
-    store::{self, if_found},
+use crate::source::{
+    plan::{expand, expand_previous},
+    progress::Progress,
 };
 use connect_api::{Result, record::offset_tombstone};
+use file_io::{
+    settings::now_ms,
+    store::{self, if_found},
+};
 use std::{cmp::Ordering, collections::HashSet, time::Instant};
 
 /// What the listings of one scan have found.

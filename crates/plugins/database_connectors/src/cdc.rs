@@ -1,0 +1,69 @@
+//! Change data capture: reads the log of a database, with the class names, settings, events and offsets of Debezium.
+//!
+//! Invariants: each change behind the connector's first start is sent in the order of the commits, and once if the worker writes
+//! transactions. The database may release its log only up to an offset that the worker has committed. An offset names the history of its log, and
+//! a gap fails the task until somebody accepts it.
+//!
+//! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows, `table` and `field` convert them, and
+//! `events` makes the records. `signals` steer the incremental snapshots.
+
+mod connector;
+mod database;
+mod events;
+mod field;
+mod flavor;
+#[doc(hidden)]
+pub mod fuzz;
+mod incremental;
+mod mask;
+mod mysql;
+#[doc(hidden)]
+pub mod names;
+mod postgres;
+mod reader;
+mod report;
+mod scan;
+mod settings;
+#[doc(hidden)]
+pub mod signals;
+mod snapshot;
+mod table;
+mod table_set;
+mod task;
+
+use connect_api::plugin::ConnectorPlugin;
+pub(crate) use database::Operation;
+pub(crate) use field::parse_iso_timestamp;
+use flavor::Flavor;
+
+// The source for MongoDB shares Debezium's envelope, names and signals.
+#[doc(hidden)]
+pub use self::{
+    database::now,
+    events::{context_headers, times},
+    field::{named, structure},
+    flavor::common_source_fields,
+    settings::{adjustment, common_policy},
+    table::transaction_block,
+};
+
+/// Returns the connector for PostgreSQL.
+pub fn postgres() -> ConnectorPlugin {
+    plugin(Flavor::Postgres, "PostgresConnector")
+}
+
+/// Returns the connector for MySQL, and the one for MariaDB. Each reads both kinds of servers.
+pub fn mysql() -> [ConnectorPlugin; 2] {
+    [
+        plugin(Flavor::Mysql, "MySqlConnector"),
+        plugin(Flavor::Mariadb, "MariaDbConnector"),
+    ]
+}
+
+fn plugin(flavor: Flavor, name: &str) -> ConnectorPlugin {
+    let class = format!("io.debezium.connector.{}.{name}", flavor.name());
+    ConnectorPlugin::source(class, settings::definition(flavor), move |config| {
+        task::Task::new(config, flavor)
+    })
+    .with_connector(move |config| connector::CaptureConnector::new(config, flavor))
+}

@@ -1,0 +1,98 @@
+//! Collects what the status of a task shows although the task goes on: warnings, and the number of dropped changes.
+
+use super::names::TableId;
+use connect_api::{connector::Finding, progress::Progress};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+const LOG_TARGET: &str = "mainstem_connectors::cdc::report";
+
+const MAX_WARNINGS: usize = 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    connector: String,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// What has happened since the task began.
+    incidents: Vec<String>,
+    /// What the last review of the database has found.
+    findings: Vec<String>,
+    divergence: Option<String>,
+    dropped: u64,
+}
+
+impl Report {
+    pub(super) fn new(connector: String) -> Self {
+        Self {
+            connector,
+            state: Mutex::default(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Logs a message, unless the status has it already. It stays there until newer ones replace it.
+    pub(super) fn warn(&self, message: String) {
+        let incidents = &mut self.state().incidents;
+        if !incidents.contains(&message) {
+            tracing::warn!(target: LOG_TARGET, connector = self.connector, "{message}");
+            if incidents.len() == MAX_WARNINGS {
+                incidents.remove(0);
+            }
+            incidents.push(message);
+        }
+    }
+
+    /// Warns that a copy may differ from its table although the events are Debezium's.
+    pub(super) fn note_divergence(&self, reason: String) {
+        self.state()
+            .divergence
+            .get_or_insert_with(|| reason.clone());
+        self.warn(reason);
+    }
+
+    pub(super) fn note_moved_rows(&self, table: &TableId) {
+        self.note_divergence(format!("`{table}` has lost or got rows by a statement such as DROP, RENAME or ATTACH, which gives no events for them"));
+    }
+
+    pub(super) fn note_skipped_before_gap(&self, table: &TableId) {
+        self.count_dropped();
+        self.warn(format!("inserts and updates of `{table}` from before the loss are skipped; the snapshot has the rows that are left"));
+    }
+
+    /// Returns the first divergence since the previous call.
+    pub(super) fn take_divergence(&self) -> Option<String> {
+        self.state().divergence.take()
+    }
+
+    /// Replaces the findings of the last review, and logs the new ones.
+    pub(super) fn set_findings(&self, findings: &[Finding]) {
+        let texts: Vec<_> = findings
+            .iter()
+            .take(MAX_WARNINGS)
+            .map(|it| format!("{} {}", it.key, it.message))
+            .collect();
+        let mut state = self.state();
+        for text in texts.iter().filter(|text| !state.findings.contains(text)) {
+            tracing::warn!(target: LOG_TARGET, connector = self.connector, "{text}");
+        }
+        state.findings = texts;
+    }
+
+    pub(super) fn count_dropped(&self) {
+        self.state().dropped += 1;
+    }
+
+    pub(super) fn add_to(&self, progress: &mut Progress) {
+        let state = self.state();
+        progress.dropped_records = state.dropped;
+        progress
+            .warnings
+            .extend(state.findings.iter().chain(&state.incidents).cloned());
+    }
+}

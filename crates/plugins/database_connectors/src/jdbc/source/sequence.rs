@@ -1,0 +1,35 @@
+//! Finds sequences of PostgreSQL that give out their numbers out of order.
+
+use crate::database::{
+    cell::Cell,
+    driver::{Database, Error, Statement},
+};
+
+const LOG_TARGET: &str = "mainstem_connectors::jdbc::source::sequence";
+
+const CACHE: &str = "\
+SELECT seqrelid::regclass::text, seqcache FROM pg_catalog.pg_sequence \
+WHERE seqcache > 1 AND seqrelid = pg_catalog.pg_get_serial_sequence($1, $2)::regclass";
+
+/// Says what must change if each session draws numbers for the column in advance. Its rows then come below those that were read.
+pub(super) async fn disorder(
+    database: &mut dyn Database,
+    table: &str,
+    column: &str,
+) -> Result<Option<String>, Error> {
+    let parameters = vec![Cell::Text(table.into()), Cell::Text(column.into())];
+    let rows = database
+        .query(&Statement {
+            sql: CACHE.to_owned(),
+            parameters,
+        })
+        .await?;
+    let Some([sequence, cache]) = rows.first().map(Vec::as_slice) else {
+        return Ok(None);
+    };
+    let advice = format!(
+        "`ALTER SEQUENCE {sequence} CACHE 1`: with CACHE {cache}, rows of {table} get their numbers out of order, and some are missed"
+    );
+    tracing::warn!(target: LOG_TARGET, "this source needs {advice}");
+    Ok(Some(advice))
+}

@@ -1,0 +1,13 @@
+//! The stores and file formats below the file connectors and the Iceberg sink.
+//!
+//! A [`store`] is a folder, HDFS or an object store. A [`mod@format`] turns its bytes into values
+//! and back. Both block, so a task calls them through [`blocking`].
+//!
+//! This crate is internal. Programs depend on `mainstem-files`.
+#![forbid(unsafe_code)]
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+pub mod blocking;
+pub mod format;
+pub mod settings;
+pub mod store;

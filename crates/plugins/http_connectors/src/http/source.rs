@@ -1,0 +1,403 @@
+//! Polls a service for pages of JSON, and makes a record of each item.
+//!
+//! A service has no id for its history. So each position names the last record and the request that returned it. That request is repeated
+//! with each page: if the record is gone, the offset may point into other data. An edit looks the same, so by default that is a warning.
+
+mod json;
+mod paging;
+mod position;
+mod request;
+mod settings;
+
+pub(super) use settings::definition;
+
+use client::ByteCount;
+use connect_api::{
+    Error, Result,
+    config_def::{Config, Settings},
+    connector::{Connector, Finding, SourceTask, Step},
+    loss::AcceptedLosses,
+    progress::Progress,
+    record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord, document},
+};
+use connector_support::service::{choice, refusal};
+use paging::{History, Page, Paging};
+use position::Position;
+use request::{ENTITY, Service};
+use schema::data::Data;
+use std::{
+    collections::VecDeque,
+    time::{Duration, Instant},
+};
+use web::{Response, StatusCode};
+
+const LOG_TARGET: &str = "mainstem_connectors::http::source";
+
+/// Maximum time that a poll waits for the next request.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+/// The time between two pages of a backlog, unless a setting gives one.
+const PAGE_INTERVAL: Duration = Duration::from_millis(100);
+/// An earlier page is not requested for so long after that has failed, so that a rate limit is left to new pages.
+const CHECK_BACKOFF: Duration = Duration::from_secs(600);
+
+pub(super) struct Task {
+    config: Config,
+    service: Service,
+    paging: Paging,
+    entities: Vec<Entity>,
+    /// The records of the last page that were not returned yet, each with its share of the page's bytes.
+    queue: VecDeque<(SourceRecord, usize)>,
+    /// Positions behind pages without records.
+    positions: SourceOffsets,
+    accepted: AcceptedLosses,
+    last_contact: Option<Instant>,
+}
+
+struct Entity {
+    name: String,
+    partition: SourcePartition,
+    position: Position,
+    due: Instant,
+    check_due: Instant,
+    schemas: json::Schemas,
+    /// What is doubtful about the last response.
+    notice: Option<&'static str>,
+    /// Why records may have been skipped, each with the offset at which that was first noticed.
+    warnings: Vec<(&'static str, String)>,
+}
+
+impl Entity {
+    fn place(&self) -> String {
+        let of = if self.name.is_empty() { "" } else { " of " };
+        format!("at the offset `{}`{of}{}", self.position.offset, self.name)
+    }
+
+    fn warn(&mut self, text: &'static str) {
+        if self.warnings.iter().all(|(known, _)| *known != text) {
+            tracing::warn!(target: LOG_TARGET, "{}, {text}", self.place());
+            self.warnings.push((text, self.place()));
+        }
+    }
+}
+
+impl Task {
+    pub(super) fn new(config: &Config) -> Result<Self> {
+        let service = Service::new(config)?;
+        let paging = Paging::new(config, service.has_offset())?;
+        let mut names = config.list("entity.names").to_vec();
+        names.sort_unstable();
+        names.dedup();
+        if names.is_empty() {
+            if service.has_entity() || config.string("topic.name.pattern").contains(ENTITY) {
+                return Err(refusal(
+                    "entity.names",
+                    format!("is missing, but the request or topic.name.pattern has {ENTITY}"),
+                ));
+            }
+            names.push(String::new());
+        }
+
+        let entity = |name: String| Entity {
+            partition: document([("entity", name.as_str().into())]).into(),
+            name,
+            position: paging.start(),
+            due: Instant::now(),
+            check_due: Instant::now(),
+            schemas: json::Schemas::default(),
+            notice: None,
+            warnings: Vec::new(),
+        };
+        Ok(Self {
+            entities: names.into_iter().map(entity).collect(),
+            config: config.clone(),
+            service,
+            paging,
+            queue: VecDeque::new(),
+            positions: SourceOffsets::new(),
+            accepted: AcceptedLosses::default(),
+            last_contact: None,
+        })
+    }
+
+    fn interval(&self) -> Duration {
+        self.config
+            .millis("request.interval.ms")
+            .unwrap_or_default()
+    }
+
+    fn page_interval(&self) -> Duration {
+        let is_set = self.config.settings().contains_key("request.interval.ms");
+        self.config
+            .millis("mainstem.page.interval.ms")
+            .unwrap_or(if is_set {
+                self.interval()
+            } else {
+                PAGE_INTERVAL
+            })
+    }
+
+    fn page(&self, response: &Response) -> Result<Page> {
+        self.paging
+            .page(request::body_of(response)?, response.header("Link"))
+    }
+
+    /// Reads the next page of an entity into the queue.
+    async fn read(&mut self, index: usize) -> Result<()> {
+        let Entity { name, position, .. } = &self.entities[index];
+        // A numbered page is complete only if the following one had begun before it was read.
+        let mut following = None;
+        if let Some(number) = self.paging.following(position)? {
+            let response = self.service.send(name, &number).await?;
+            if response.status != StatusCode::NOT_FOUND {
+                following = Some((number, self.page(&response)?));
+            }
+        }
+
+        let response = self.service.send(name, &position.offset).await?;
+        self.last_contact = Some(Instant::now());
+        let mut page = self.page(&response)?;
+        if let Some((number, following)) = following {
+            page.link(number, &following);
+        }
+
+        // The check comes second, so that it also covers this page.
+        let Some(earlier) = self.check_history(index, &page).await? else {
+            return self.enqueue(index, page, response.body.len());
+        };
+
+        self.positions
+            .insert(self.entities[index].partition.clone(), earlier.to_offset());
+        self.entities[index].position = earlier;
+        Ok(())
+    }
+
+    /// Looks for the last record. Returns a position if the entity must go back to it.
+    async fn check_history(&mut self, index: usize, page: &Page) -> Result<Option<Position>> {
+        let entity = &self.entities[index];
+        let mode = self.config.lowercase("mainstem.history.check");
+        let is_strict = mode == "fail";
+        let is_due = is_strict
+            || mode == "warn"
+                && entity.check_due <= Instant::now()
+                && self.paging.checks_history(&entity.position);
+        let Some(last) = entity.position.last.as_ref().filter(|_| is_due) else {
+            return Ok(None);
+        };
+
+        let mut earlier = None;
+        if last.request != entity.position.offset {
+            let response = self.service.send(&entity.name, &last.request).await;
+            match response.and_then(|response| self.page(&response)) {
+                Ok(page) => earlier = Some(page),
+                Err(error) if is_strict && error.is_retriable() => return Err(error),
+                Err(error) => {
+                    let entity = &mut self.entities[index];
+                    entity.check_due = Instant::now() + CHECK_BACKOFF;
+                    if !error.is_retriable() {
+                        entity
+                            .warn("an earlier page cannot be read again, so a restore would not be noticed");
+                    }
+                    return Ok(None);
+                }
+            }
+        }
+
+        match self
+            .paging
+            .history(&entity.position, last, earlier.as_ref().unwrap_or(page))?
+        {
+            History::Intact => Ok(None),
+            History::Shifted(position) => Ok(Some(position)),
+            History::Changed if is_strict => {
+                let place = entity.place();
+                let text = format!(
+                    "{place}, the last record has changed or moved, so others may be skipped. To accept that reads all pages again"
+                );
+                self.accepted
+                    .check(&format!("http {place} {}", last.checksum), &text)?;
+                Ok(Some(self.paging.start()))
+            }
+            History::Changed => {
+                self.entities[index].warn("the last record has changed or moved, so others may be skipped. After a restore, reset the offsets; if records are edited, set mainstem.id.json.pointer");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Only the last record of a page has a position, because a service may order the page differently the next time.
+    fn enqueue(&mut self, index: usize, page: Page, bytes: usize) -> Result<()> {
+        let batch = self.paging.advance(&self.entities[index].position, page)?;
+        let pause = if batch.has_more {
+            self.page_interval()
+        } else {
+            self.interval()
+        };
+        let entity = &mut self.entities[index];
+        let count = batch.items.len();
+        if count == 0 && batch.end != entity.position {
+            self.positions
+                .insert(entity.partition.clone(), batch.end.to_offset());
+        }
+
+        (entity.position, entity.due, entity.notice) =
+            (batch.end, Instant::now() + pause, batch.notice);
+        if let Some(warning) = batch.warning {
+            entity.warn(warning);
+        }
+
+        let topic = self
+            .config
+            .string("topic.name.pattern")
+            .replace(ENTITY, &entity.name);
+        let has_schema = choice::is(&self.config, "mainstem.value.type", "struct");
+        entity.schemas.learn(&batch.items);
+
+        for (number, value) in (1..).zip(batch.items) {
+            let value = if has_schema {
+                entity.schemas.apply(value)
+            } else {
+                Data::schemaless(value)
+            };
+            let record = Record::new(topic.as_str(), value);
+            let offset = (number == count).then(|| entity.position.to_offset());
+            self.queue.push_back((
+                SourceRecord {
+                    record,
+                    partition: entity.partition.clone(),
+                    offset,
+                },
+                bytes / count,
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl SourceTask for Task {
+    fn accept_losses(&mut self, accepted: &AcceptedLosses) {
+        self.accepted = accepted.clone();
+    }
+
+    fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
+        Box::pin(async move {
+            for entity in &mut self.entities {
+                if let Some(offset) = from.get(&entity.partition) {
+                    entity.position = self.paging.resume(offset)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
+        Box::pin(async move {
+            if self.queue.is_empty() {
+                let next = (0..self.entities.len())
+                    .min_by_key(|index| self.entities[*index].due)
+                    .unwrap_or(0);
+                let wait = self.entities[next]
+                    .due
+                    .saturating_duration_since(Instant::now());
+                tokio::time::sleep(wait.min(MAX_WAIT)).await;
+
+                if wait <= MAX_WAIT
+                    && let Err(error) = self.read(next).await
+                {
+                    // The others get their turns. Their success must not hide this failure.
+                    self.entities[next].due = Instant::now();
+                    self.entities[next].notice = (self.entities.len() > 1)
+                        .then_some("the last request has failed; see the log");
+                    return Err(error);
+                }
+            }
+
+            let count = connector_support::service::leading(
+                self.queue.iter().map(|(_, bytes)| *bytes),
+                room.as_usize(),
+            );
+            Ok(self
+                .queue
+                .drain(..count)
+                .map(|(record, _)| record)
+                .collect())
+        })
+    }
+
+    fn take_positions(&mut self) -> SourceOffsets {
+        std::mem::take(&mut self.positions)
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.queue.is_empty()
+            && self
+                .entities
+                .iter()
+                .all(|entity| entity.due > Instant::now() + MAX_WAIT)
+    }
+
+    fn progress(&self) -> Progress {
+        let mut progress = Progress::default();
+        (progress.last_contact, progress.contact_interval) =
+            (self.last_contact, self.interval().max(self.page_interval()));
+        for entity in &self.entities {
+            progress.warnings.extend(
+                entity
+                    .warnings
+                    .iter()
+                    .map(|(text, place)| format!("{place}, {text}")),
+            );
+            progress.warnings.extend(
+                entity
+                    .notice
+                    .map(|text| format!("{}, {text}", entity.place())),
+            );
+        }
+
+        progress.warnings.dedup();
+        progress
+    }
+}
+
+impl Connector for Task {
+    fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
+        let count = max_tasks.clamp(1, self.entities.len());
+        let task = |number: usize| {
+            let names: Vec<_> = self
+                .entities
+                .iter()
+                .skip(number)
+                .step_by(count)
+                .map(|it| it.name.as_str())
+                .collect();
+            let mut settings = self.config.settings().clone();
+            settings.insert("entity.names".to_owned(), names.join(","));
+            settings
+        };
+        Box::pin(std::future::ready(Ok((0..count).map(task).collect())))
+    }
+
+    fn check(&mut self) -> Step<'_, Vec<Finding>> {
+        Box::pin(async move {
+            self.read(0)
+                .await
+                .err()
+                .map(|error| Finding::new("url", error.trace()))
+                .into_iter()
+                .collect()
+        })
+    }
+
+    fn check_offset(&self, partition: &Document, offset: Option<&Document>) -> Result<()> {
+        let Some(offset) = offset else { return Ok(()) };
+        if !self
+            .entities
+            .iter()
+            .any(|entity| *entity.partition == *partition)
+        {
+            return Err(Error::new(
+                r#"the partition must be {"entity": NAME}, with one of entity.names or else "" as the name"#,
+            ));
+        }
+        self.paging.resume(offset).map(drop)
+    }
+}

@@ -1,0 +1,249 @@
+//! Pure: turns a record into a line of JSON, whose members are the columns.
+
+use super::{
+    column::{ColumnType, Form},
+    names,
+    table::{BinaryFormat, Table},
+};
+use base::hex::to_hex;
+use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
+use connector_support::service::json::{self, Json};
+use schema::data::{Value, View};
+use std::collections::BTreeMap;
+
+/// Maximum size of the rows in one request.
+pub(super) const MAX_REQUEST_BYTES: usize = 4_000_000;
+/// Maximum number of digits in a `NUMBER`.
+const MAX_PRECISION: usize = 38;
+pub(super) const METADATA: &str = "RECORD_METADATA";
+pub(super) const CONTENT: &str = "RECORD_CONTENT";
+
+pub(super) struct RowFormat {
+    /// Whether each field of the value is a column.
+    pub has_columns: bool,
+    /// Whether rows are checked against their table.
+    pub validates: bool,
+    normalizes: bool,
+    ignores_tombstones: bool,
+    metadata: Option<Metadata>,
+}
+
+/// Which parts of the metadata are written, beside key and headers.
+struct Metadata {
+    topic: bool,
+    offset: bool,
+    timestamp: bool,
+    push_time: bool,
+}
+
+impl RowFormat {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            has_columns: config.boolean("snowflake.enable.schematization"),
+            validates: config.lowercase("snowflake.validation") == "client_side",
+            normalizes: config
+                .boolean("snowflake.compatibility.enable.column.identifier.normalization"),
+            ignores_tombstones: config
+                .string("behavior.on.null.values")
+                .eq_ignore_ascii_case("ignore"),
+            metadata: config.boolean("snowflake.metadata.all").then(|| Metadata {
+                topic: config.boolean("snowflake.metadata.topic"),
+                offset: config.boolean("snowflake.metadata.offset.and.partition"),
+                timestamp: config.boolean("snowflake.metadata.createtime"),
+                push_time: config.boolean("snowflake.streaming.metadata.connectorPushTime"),
+            }),
+        }
+    }
+
+    /// Returns the row with its line end, or `None` for a tombstone that the settings leave out.
+    pub(super) fn encode(
+        &self,
+        record: &SinkRecord,
+        table: &Table,
+        now_ms: i64,
+    ) -> Result<Option<String>> {
+        let value = record.record.value.view();
+        let columns = match value.value {
+            Value::Null if self.ignores_tombstones => return Ok(None),
+            Value::Null => Vec::new(),
+            _ if self.has_columns => json::top_members(value)?,
+            _ => vec![(CONTENT.into(), value)],
+        };
+
+        // Snowflake finds a column whatever its case, so one of two such fields would be lost.
+        let mut seen = BTreeMap::from_iter(
+            self.metadata
+                .as_ref()
+                .map(|_| (METADATA.to_owned(), METADATA)),
+        );
+
+        for (name, _) in &columns {
+            if let Some(other) = seen.insert(name.to_uppercase(), name) {
+                return Err(Error::new(format!(
+                    "`{other}` and `{name}` are the same column; rename one with ReplaceField"
+                )));
+            }
+        }
+
+        if self.validates {
+            let fields = columns
+                .iter()
+                .map(|(name, view)| (self.column_name(name), view.value.is_null()));
+            table.check_fields(
+                &fields
+                    .chain(self.metadata.as_ref().map(|_| (METADATA.to_owned(), false)))
+                    .collect::<Vec<_>>(),
+            )?;
+        }
+
+        let columns = columns
+            .iter()
+            .map(Some)
+            .chain(self.metadata.is_some().then_some(None));
+        let row = json::text(|json| {
+            json.object(columns, |json, column| match (column, &self.metadata) {
+                (Some((name, value)), _) => {
+                    json.key(&if self.normalizes {
+                        names::identifier(name).into()
+                    } else {
+                        name.clone()
+                    });
+                    self.write_column(json, table, name, *value)
+                }
+                (None, metadata) => metadata
+                    .iter()
+                    .try_for_each(|metadata| metadata.write(json, record, now_ms)),
+            })
+        })?;
+
+        if row.len() >= MAX_REQUEST_BYTES {
+            let length = row.len();
+            return Err(Error::new(format!(
+                "the row has {length} bytes, but Snowflake takes {MAX_REQUEST_BYTES} in a request"
+            )));
+        }
+        Ok(Some(row + "\n"))
+    }
+
+    fn column_name(&self, field: &str) -> String {
+        if self.normalizes {
+            names::identifier(field).to_uppercase()
+        } else {
+            field.to_uppercase()
+        }
+    }
+
+    fn write_column(
+        &self,
+        json: &mut Json<'_>,
+        table: &Table,
+        name: &str,
+        view: View<'_>,
+    ) -> Result<()> {
+        let needs_type = self.has_columns && (self.validates || view.value.as_bytes().is_some());
+        let kind = if needs_type {
+            table.column_type(&self.column_name(name))
+        } else {
+            None
+        };
+        let form =
+            match kind.filter(|kind| self.validates || matches!(kind, ColumnType::Binary { .. })) {
+                Some(kind) => kind.fit(view).ok_or_else(|| {
+                    Error::new(format!(
+                        "the {} in the field `{name}` does not fit its column, which is {kind}",
+                        view.value.java_class()
+                    ))
+                })?,
+                None => Form::Unchanged,
+            };
+
+        match form {
+            Form::Unchanged => return json::write(json, view, &scalar),
+            Form::Text(text) => json.string(&text),
+            Form::Json(text) => json.raw(&text),
+            Form::Bytes(bytes) if table.binary_format == Some(BinaryFormat::Base64) => {
+                json.base64(&bytes)
+            }
+            Form::Bytes(bytes) => json.string(&to_hex(&bytes)),
+        }
+        Ok(())
+    }
+}
+
+impl Metadata {
+    fn write(
+        &self,
+        json: &mut Json<'_>,
+        SinkRecord { record, at, offset }: &SinkRecord,
+        now_ms: i64,
+    ) -> Result<()> {
+        let mut members: Vec<(&str, String)> = Vec::new();
+        if self.topic {
+            members.push(("topic", serde_json::Value::from(&*record.topic).to_string()));
+        }
+
+        if self.offset {
+            members.extend([
+                ("partition", at.partition.to_string()),
+                ("offset", offset.to_string()),
+            ]);
+        }
+
+        members.extend(
+            record
+                .timestamp
+                .filter(|_| self.timestamp)
+                .map(|time| ("CreateTime", time.to_string())),
+        );
+        members.extend(
+            self.push_time
+                .then(|| ("SnowflakeConnectorPushTime", now_ms.to_string())),
+        );
+
+        if !record.key.value.is_null() {
+            members.push((
+                "key",
+                json::text(|json| json::write(json, record.key.view(), &scalar))?,
+            ));
+        }
+
+        if !record.headers.is_empty() {
+            let headers = record.headers.iter().map(|header| {
+                let text = Some(header.value.view())
+                    .filter(|view| !view.value.is_null())
+                    .map(json::name);
+                (header.key.as_str(), text)
+            });
+            members.push(("headers", serde_json::Value::from_iter(headers).to_string()));
+        }
+
+        json.key(METADATA);
+        json.object(members, |json, (name, value)| {
+            json.key(name);
+            json.raw(&value);
+            Ok(())
+        })
+    }
+}
+
+/// Writes a value in the form from which Snowflake reads its type.
+fn scalar(json: &mut Json<'_>, value: &Value) -> Result<()> {
+    match (value, json::iso_text(value)?) {
+        (_, Some(text)) => json.string(&text),
+        (Value::Decimal(number), _) if number.precision() > MAX_PRECISION => {
+            json.string(&number.to_plain_string());
+        }
+        (Value::Bytes(bytes), _) => json.string(&to_hex(bytes.as_slice())),
+        (Value::Float32(_) | Value::Float64(_), _)
+            if value.as_f64().is_some_and(f64::is_infinite) =>
+        {
+            json.string(if value.as_f64() > Some(0.0) {
+                "Inf"
+            } else {
+                "-Inf"
+            });
+        }
+        _ => json.scalar(value),
+    }
+    Ok(())
+}

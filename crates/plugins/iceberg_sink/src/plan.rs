@@ -1,0 +1,270 @@
+//! What the settings ask of a task.
+
+use super::{
+    catalog::{self, Catalog},
+    rows::{Rules, change::Event, lookup},
+    spec::{metadata::MAIN, partition::Term},
+};
+use connect_api::{
+    Result,
+    config_def::{Config, Settings, tolerates_errors},
+    loss::AcceptedLosses,
+    record::Record,
+};
+use file_io::{format::excerpt, settings::refusal};
+use java::regex::AnchoredPattern;
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
+
+pub(super) const TASK_ID: &str = "task.id";
+const TABLES: &str = "iceberg.tables";
+const ROUTE_FIELD: &str = "iceberg.tables.route-field";
+const REPLACE_NULL: &str = "iceberg.tables.replace-null-with-default";
+
+pub(super) struct Plan {
+    pub(super) catalog: Arc<dyn Catalog>,
+    /// Empty if the records name their tables.
+    pub(super) tables: Vec<String>,
+    pub(super) rules: Rules,
+    pub(super) creates_tables: bool,
+    pub(super) evolves_schemas: bool,
+    pub(super) has_upserts: bool,
+    pub(super) has_upkeep: bool,
+    pub(super) tolerates_errors: bool,
+    /// Whether the connector tells its converter what to do with nulls.
+    pub(super) has_null_setting: bool,
+    pub(super) commit_interval: Duration,
+    pub(super) max_tables: usize,
+    pub(super) max_open_files: usize,
+    pub(super) creation_properties: Settings,
+    pub(super) write_properties: Settings,
+    pub(super) accepted: AcceptedLosses,
+    is_first_task: bool,
+    route_field: Option<String>,
+    cdc_field: Option<String>,
+    /// By the names of tables. The empty name has the defaults.
+    options: BTreeMap<String, TableOptions>,
+}
+
+pub(super) struct TableOptions {
+    pub(super) branch: String,
+    pub(super) id_columns: Vec<String>,
+    pub(super) partition_by: Vec<Term>,
+    route: Option<AnchoredPattern>,
+}
+
+impl Plan {
+    pub(super) fn new(config: &Config) -> Result<Self> {
+        let cdc_field = config
+            .non_empty_string("iceberg.tables.cdc-field")
+            .map(str::to_owned);
+        let has_upserts =
+            config.boolean("iceberg.tables.upsert-mode-enabled") || cdc_field.is_some();
+        let plan = Self {
+            catalog: catalog::open(config)?,
+            tables: config.list(TABLES).to_vec(),
+            rules: Rules {
+                ignores_case: config.boolean("iceberg.tables.schema-case-insensitive"),
+                forces_optional: config.boolean("iceberg.tables.schema-force-optional"),
+                rounds: config.boolean("iceberg.tables.rounding-enabled"),
+                // A null in a captured row is a null, whatever the default of its column.
+                replaces_null: config.boolean(REPLACE_NULL)
+                    && (!has_upserts || config.settings().contains_key(REPLACE_NULL)),
+            },
+            creates_tables: config.boolean("iceberg.tables.auto-create-enabled"),
+            evolves_schemas: config.boolean("iceberg.tables.evolve-schema-enabled"),
+            has_upserts,
+            has_upkeep: config.boolean("iceberg.tables.upkeep-enabled"),
+            tolerates_errors: tolerates_errors(config.settings()),
+            has_null_setting: ["replace.null.with.default", "ignore.default.for.nullables"]
+                .iter()
+                .any(|key| {
+                    config
+                        .settings()
+                        .contains_key(&format!("value.converter.{key}"))
+                }),
+            commit_interval: config
+                .millis("iceberg.control.commit.interval-ms")
+                .unwrap_or_default(),
+            max_tables: config.count("iceberg.tables.max-count"),
+            max_open_files: config.count("iceberg.tables.max-open-files"),
+            creation_properties: config.with_prefix("iceberg.tables.auto-create-props."),
+            write_properties: config.with_prefix("iceberg.tables.write-props."),
+            accepted: AcceptedLosses::default(),
+            is_first_task: config.settings().get(TASK_ID).is_none_or(|id| id == "0"),
+            route_field: config.non_empty_string(ROUTE_FIELD).map(str::to_owned),
+            cdc_field,
+            options: TableOptions::all(config)?,
+        };
+
+        if plan.is_dynamic() != config.boolean("iceberg.tables.dynamic-enabled") {
+            return Err(refusal(
+                TABLES,
+                "or iceberg.tables.dynamic-enabled must be set, and not both",
+            ));
+        }
+
+        if plan.has_upserts
+            && plan
+                .creation_properties
+                .get("format-version")
+                .is_some_and(|it| it == "3")
+        {
+            return Err(refusal(
+                "iceberg.tables.auto-create-props.format-version",
+                "is 3; upserts need 2",
+            ));
+        }
+        plan.check_routes().map(|()| plan)
+    }
+
+    fn check_routes(&self) -> Result<()> {
+        if self.route_field.is_none()
+            && (self.is_dynamic() || self.options.values().any(|it| it.route.is_some()))
+        {
+            return Err(refusal(
+                ROUTE_FIELD,
+                "is missing; dynamic tables and route-regex need it",
+            ));
+        }
+
+        for name in &self.tables {
+            catalog::check_name(name, &*self.catalog)
+                .map_err(|reason| refusal(TABLES, format!("is wrong: {reason}")))?;
+            if self.route_field.is_some() && self.options(name).route.is_none() {
+                return Err(refusal(
+                    ROUTE_FIELD,
+                    format!(
+                        "is set, so {name} would get no records; set iceberg.table.{name}.route-regex"
+                    ),
+                ));
+            }
+        }
+
+        match self
+            .options
+            .keys()
+            .find(|name| !name.is_empty() && !self.is_dynamic() && !self.tables.contains(name))
+        {
+            Some(name) => Err(refusal(
+                TABLES,
+                format!("lacks {name}, for which there are settings"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn is_dynamic(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    /// The first task may never see a dynamic table. Upkeep by several tasks is safe, and only wastes work.
+    pub(super) fn runs_upkeep(&self) -> bool {
+        self.has_upkeep && (self.is_first_task || self.is_dynamic())
+    }
+
+    /// A tombstone has no field that could route it. With `_cdc.op`, it only repeats a delete.
+    pub(super) fn applies_tombstones(&self) -> bool {
+        self.has_upserts
+            && self.route_field.is_none()
+            && self.cdc_field.as_deref() != Some("_cdc.op")
+    }
+
+    pub(super) fn options(&self, table: &str) -> &TableOptions {
+        self.options.get(table).unwrap_or(&self.options[""])
+    }
+
+    pub(super) fn event_of<'a>(&self, record: &'a Record) -> Result<Event<'a>, String> {
+        if self.has_upserts {
+            Event::upsert(record, self.cdc_field.as_deref())
+        } else {
+            Ok(Event::append(record))
+        }
+    }
+
+    pub(super) fn tables_of(&self, record: &Record) -> Result<Cow<'_, [String]>, String> {
+        let Some(field) = &self.route_field else {
+            return Ok(Cow::Borrowed(&self.tables));
+        };
+        let route = lookup(record.value.view(), field).filter(|route| !route.value.is_null());
+        let route = route
+            .ok_or_else(|| format!("the route field {field} is null or missing"))?
+            .to_data()
+            .to_string();
+        if self.is_dynamic() {
+            let name = route.to_lowercase();
+            return catalog::check_name(&name, &*self.catalog).map(|()| Cow::Owned(vec![name]));
+        }
+
+        let mut names = Vec::new();
+        for (name, options) in &self.options {
+            if let Some(pattern) = &options.route
+                && pattern.matches(&route).map_err(|error| error.to_string())?
+            {
+                names.push(name.clone());
+            }
+        }
+
+        if names.is_empty() {
+            return Err(format!(
+                "no route-regex matches {}; add a table, or drop such records with a filter",
+                excerpt(&route)
+            ));
+        }
+        Ok(Cow::Owned(names))
+    }
+}
+
+impl TableOptions {
+    fn all(config: &Config) -> Result<BTreeMap<String, Self>> {
+        let mut all = BTreeMap::new();
+        all.insert(String::new(), Self::new(config.settings(), "")?);
+        for key in config.with_prefix("iceberg.table.").keys() {
+            let Some((name, "commit-branch" | "id-columns" | "partition-by" | "route-regex")) =
+                key.rsplit_once('.').filter(|it| !it.0.is_empty())
+            else {
+                return Err(refusal(
+                    &format!("iceberg.table.{key}"),
+                    "is unknown; a table has commit-branch, id-columns, partition-by and route-regex",
+                ));
+            };
+            all.insert(name.to_owned(), Self::new(config.settings(), name)?);
+        }
+        Ok(all)
+    }
+
+    fn new(settings: &Settings, table: &str) -> Result<Self> {
+        let own = |option: &str| settings.get_key_value(&format!("iceberg.table.{table}.{option}"));
+        let find = |option: &str, default: &str| {
+            own(option)
+                .or(settings.get_key_value(default))
+                .map_or(("", ""), |(key, text)| (key.as_str(), text.trim()))
+        };
+        let (key, terms) = find("partition-by", "iceberg.tables.default-partition-by");
+        let wrong_terms = || {
+            refusal(
+                key,
+                format!(
+                    "is {terms}; use columns, year(c), month(c), day(c), hour(c), bucket(c, N) and truncate(c, N)"
+                ),
+            )
+        };
+
+        let (_, branch) = find("commit-branch", "iceberg.tables.default-commit-branch");
+        let (_, ids) = find("id-columns", "iceberg.tables.default-id-columns");
+        let route = own("route-regex").map(|(key, text)| {
+            AnchoredPattern::new(text)
+                .map_err(|error| refusal(key, format!("is no regular expression: {error}")))
+        });
+        Ok(Self {
+            branch: if branch.is_empty() { MAIN } else { branch }.to_owned(),
+            id_columns: ids
+                .split(',')
+                .map(str::trim)
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned)
+                .collect(),
+            partition_by: Term::parse_list(terms).ok_or_else(wrong_terms)?,
+            route: route.transpose()?,
+        })
+    }
+}

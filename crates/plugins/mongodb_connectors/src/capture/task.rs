@@ -1,0 +1,479 @@
+//! The task of both sources. Each poll either takes one step towards a batch, or converts a part of one.
+
+use super::{
+    CopyMode, Effect, Format, Plan,
+    position::{Position, time_of},
+    requests,
+};
+use crate::{
+    bson::{Bson, Document, write_json::JsonStyle},
+    client::{Client, Cursor, Namespace},
+    report,
+};
+use base::ColdSort;
+use base::hex::uuid;
+use client::ByteCount;
+use connect_api::{
+    Error, Result,
+    connector::{SourceTask, Step},
+    loss::AcceptedLosses,
+    progress::Progress,
+    record::{Record, SourceOffset, SourceOffsets, SourceRecord},
+};
+use database_connectors::cdc::signals::SignalTopic;
+use schema::data::{Data, Schema};
+use std::{
+    collections::VecDeque,
+    mem,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+enum Phase {
+    /// There is no position yet.
+    Fresh,
+    /// A crash must not forget where the changes behind a copy begin, or copied documents would miss their deletes.
+    AwaitingFirstCommit,
+    /// The position decides what comes next.
+    Resuming,
+    /// The collections that remain, each with its pipeline. The cursor reads the first.
+    Copying(VecDeque<(Namespace, Vec<Bson>)>),
+    /// With the fragments of a split event that have come so far.
+    Streaming(Document),
+    Finished,
+}
+
+pub(crate) struct Task {
+    pub(crate) client: Client,
+    pub(crate) plan: Plan,
+    format: Box<dyn Format>,
+    phase: Phase,
+    cursor: Option<Cursor>,
+    position: Position,
+    /// The last position that the worker has got.
+    reported: Position,
+    /// A bad record that waits until those before it are returned.
+    failure: Option<Error>,
+    /// The newest record of a copy. It waits until it is known whether it is the last, whose offset ends the copy.
+    last_copied: Option<Record>,
+    signals: Option<SignalTopic>,
+    accepted: AcceptedLosses,
+    progress: Progress,
+    last_heartbeat: Instant,
+    last_server_check: Instant,
+    is_preview: bool,
+}
+
+impl Task {
+    pub(crate) fn new(client: Client, plan: Plan, format: Box<dyn Format>) -> Self {
+        Self {
+            client: client.for_reading(),
+            plan,
+            format,
+            phase: Phase::Fresh,
+            cursor: None,
+            position: Position::default(),
+            reported: Position::default(),
+            failure: None,
+            signals: None,
+            last_copied: None,
+            accepted: AcceptedLosses::default(),
+            progress: Progress::default(),
+            last_heartbeat: Instant::now(),
+            last_server_check: Instant::now(),
+            is_preview: false,
+        }
+    }
+
+    fn resume(&mut self, from: &SourceOffsets) -> Result<()> {
+        let channel = self
+            .plan
+            .signal_channel
+            .clone()
+            .filter(|_| !self.is_preview);
+        self.signals =
+            channel.map(|channel| SignalTopic::open(channel, from.get(&self.plan.partition)));
+
+        let stored = from
+            .get(&self.plan.partition)
+            .map(|offset| self.plan.offsets.read(offset))
+            .transpose()?;
+        let is_new = stored.is_none();
+        let position = stored.unwrap_or_else(|| self.plan.start_time.map(Position::at_time));
+        let Some(mut position) = position.filter(|it| !self.accepted.contains(&it.generation))
+        else {
+            return Ok(());
+        };
+
+        if self.plan.copy == CopyMode::Never {
+            position.copy.take_if(|signal| signal.is_empty());
+        } else if is_new || self.plan.copy == CopyMode::Always {
+            position.copy = Some(String::new());
+        }
+
+        (self.position, self.phase) = (position, Phase::Resuming);
+        Ok(())
+    }
+
+    async fn step(&mut self) -> Result<()> {
+        if matches!(self.phase, Phase::Streaming(_))
+            && let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next)
+        {
+            let effect = self
+                .format
+                .signal(&signal.kind, signal.data.unwrap_or_default().to_string());
+            self.apply(effect);
+        }
+
+        // After an error the cursor is gone. The copy of the collection begins again, or the stream at its position.
+        let cursor = self.cursor.take();
+        let response = match (&mut self.phase, cursor) {
+            (Phase::Fresh, _) => return self.begin().await,
+            (Phase::Resuming, _) | (Phase::Streaming(_), None) => return self.open().await,
+            (phase, Some(cursor)) if cursor.is_open() => {
+                let mut request = cursor.get_more();
+                if self.plan.fetch_size > 0 {
+                    request = request.with("batchSize", self.plan.fetch_size);
+                }
+                if matches!(phase, Phase::Streaming(_)) {
+                    request = request.with("maxTimeMS", requests::AWAIT_MS);
+                    if self.last_server_check.elapsed() >= SERVER_CHECK_INTERVAL {
+                        self.last_server_check = Instant::now();
+                        self.client.check_server().await?;
+                    }
+                }
+                self.client.send(request).await?
+            }
+            (Phase::Copying(remaining), finished) => {
+                if finished.is_some() {
+                    remaining.pop_front();
+                }
+                let Some(next) = remaining.front() else {
+                    if let Some(last) = &mut self.last_copied {
+                        self.format.end_copy(last);
+                    }
+                    (self.position.copy, self.phase) = (None, Phase::Resuming);
+                    return Ok(());
+                };
+                requests::copy(&mut self.client, &self.plan, &self.position, next).await?
+            }
+            // A drop or a rename closes the cursor of a stream. The next step opens it behind that event.
+            (Phase::AwaitingFirstCommit | Phase::Finished | Phase::Streaming(_), _) => {
+                sleep(IDLE_INTERVAL).await;
+                return Ok(());
+            }
+        };
+        self.receive(response)
+    }
+
+    async fn begin(&mut self) -> Result<()> {
+        let replica_set = requests::replica_set_id(&mut self.client).await?;
+        let token = Some(requests::present_token(&mut self.client, &self.plan).await?);
+        let copy = (self.plan.copy != CopyMode::Never).then(String::new);
+        self.phase = if copy.is_some() && !self.is_preview {
+            Phase::AwaitingFirstCommit
+        } else {
+            Phase::Resuming
+        };
+        self.position = Position {
+            token,
+            copy,
+            replica_set,
+            generation: uuid(rand::random()),
+            ..Position::default()
+        };
+        Ok(())
+    }
+
+    async fn open(&mut self) -> Result<()> {
+        if self.position.copy.is_none() && self.plan.copy == CopyMode::InitialOnly {
+            self.phase = Phase::Finished;
+            return Ok(());
+        }
+
+        if let Some(reason) =
+            requests::other_history(&mut self.client, &self.plan, &mut self.position).await?
+        {
+            return self.report_gap(&reason);
+        }
+
+        if let Some(signal) = &self.position.copy {
+            let mut all = requests::collections(&mut self.client, &self.plan.scope).await?;
+            all.cold_sort();
+            self.format.begin_copy(signal);
+            let chosen = all.into_iter().filter_map(|from| {
+                self.format
+                    .copy_pipeline(&from, signal)
+                    .map(|stages| (from, stages))
+            });
+            self.phase = Phase::Copying(chosen.collect());
+            return Ok(());
+        }
+
+        self.phase = Phase::Streaming(Document::default());
+        let response = self
+            .client
+            .send(requests::watch(
+                &self.plan,
+                &self.position,
+                &self.plan.pipeline,
+            ))
+            .await?;
+        self.receive(response)
+    }
+
+    fn receive(&mut self, response: Document) -> Result<()> {
+        if matches!(self.phase, Phase::Streaming(_))
+            && let Some(reason) = requests::gap_in(&response)
+        {
+            return self.report_gap(&reason);
+        }
+
+        let newest = response.timestamp("operationTime");
+        let reached = self
+            .cursor
+            .insert(Cursor::new(response)?)
+            .resume_token
+            .as_ref()
+            .and_then(time_of);
+        self.progress.lag_time = newest
+            .zip(reached)
+            .map(|(newest, reached)| Duration::from_secs(newest.saturating_sub(reached) >> 32));
+        Ok(())
+    }
+
+    fn report_gap(&mut self, reason: &str) -> Result<()> {
+        let next = match self.plan.copy {
+            CopyMode::Never => "goes on with new changes",
+            _ => "copies all documents again, which brings back no deletes",
+        };
+        let gap = format!("changes of MongoDB are missing: {reason}");
+        if self.plan.copy != CopyMode::WhenNeeded {
+            return Err(Error::loss(
+                &self.position.generation,
+                format!("{gap}. If you accept that, the connector {next}"),
+            ));
+        }
+        report::warn(&mut self.progress, format!("{gap}. The connector {next}"));
+        self.phase = Phase::Fresh;
+        Ok(())
+    }
+
+    /// Converts documents of the cursor's batch.
+    fn drain(&mut self, room: usize) -> Result<Vec<SourceRecord>> {
+        let mut records = Vec::from_iter(self.last_copied.take());
+        let mut bytes = 0;
+        let limit = records.len() + self.plan.max_poll_records;
+        while bytes <= room
+            && records.len() < limit
+            && let Some(encoded) = self
+                .cursor
+                .as_mut()
+                .and_then(|cursor| cursor.batch.pop_front())
+        {
+            bytes += encoded.len();
+            let document = self.decode(&encoded).map_err(Error::unrelated_to_record)?;
+            let Some(mut document) = self.assemble(document) else {
+                continue;
+            };
+
+            let copied = if let Phase::Copying(remaining) = &self.phase {
+                remaining.front().map(|it| &it.0)
+            } else {
+                None
+            };
+            match self.format.convert(&mut document, copied, &mut records) {
+                Ok(effect) => {
+                    self.pass(document);
+                    self.apply(effect);
+                }
+                Err(error) if error.is_unrelated_to_record() => return Err(error),
+                Err(error) => {
+                    let good = self.with_position(records);
+                    let value = Data::new(Schema::string(), JsonStyle::RELAXED.document(&document));
+                    self.pass(document);
+                    let bad = self
+                        .with_position(vec![Record::new(self.plan.scope.to_string(), value)])
+                        .remove(0);
+                    self.failure = Some(error.about(bad));
+                    return Ok(good);
+                }
+            }
+        }
+
+        self.last_copied = records.pop_if(|_| matches!(self.phase, Phase::Copying(_)));
+        self.end_batch(&mut records);
+        Ok(self.with_position(records))
+    }
+
+    fn apply(&mut self, effect: Effect) {
+        match effect {
+            Effect::None => {}
+            Effect::Dropped(reason) => report::count_dropped(&mut self.progress, reason),
+            Effect::Copy(signal) => {
+                (self.position.copy, self.phase, self.cursor) =
+                    (Some(signal), Phase::Resuming, None);
+            }
+        }
+    }
+
+    fn offset(&self) -> Option<SourceOffset> {
+        let mut offset = self.plan.offsets.write(&self.position)?;
+        if let Some(signals) = &self.signals {
+            signals.store(&mut offset);
+        }
+        Some(offset)
+    }
+
+    fn decode(&mut self, encoded: &[u8]) -> Result<Document> {
+        Document::decode(encoded).or_else(|_| {
+            let document = Document::decode_lossy(encoded)?;
+            let id = document
+                .find("documentKey._id")
+                .or(document.get("_id"))
+                .unwrap_or(&Bson::Null);
+            let id = JsonStyle::RELAXED.value(id);
+            report::warn(
+                &mut self.progress,
+                format!("the document {id:.100} has invalid UTF-8, which is replaced by U+FFFD"),
+            );
+            Ok(document)
+        })
+    }
+
+    /// Joins the fragments of `$changeStreamSplitLargeEvent`. Returns `None` before the last.
+    fn assemble(&mut self, mut document: Document) -> Option<Document> {
+        let Phase::Streaming(fragments) = &mut self.phase else {
+            return Some(document);
+        };
+        let Some(split) = document.take_document("splitEvent") else {
+            return Some(document);
+        };
+        document
+            .0
+            .into_iter()
+            .for_each(|(name, value)| fragments.set(&name, value));
+        (split.int("fragment") == split.int("of")).then(|| mem::take(fragments))
+    }
+
+    /// Moves the position behind an event.
+    fn pass(&mut self, mut event: Document) {
+        if matches!(self.phase, Phase::Streaming(_))
+            && let Some(token) = event.take_document("_id")
+        {
+            self.position.last_event = time_of(&token);
+            self.position.token = Some(token);
+        }
+    }
+
+    /// The position also follows the changes of other collections, so that it stays within the oplog.
+    fn end_batch(&mut self, records: &mut Vec<Record>) {
+        let (Phase::Streaming(fragments), Some(cursor)) = (&self.phase, &mut self.cursor) else {
+            return;
+        };
+        let is_complete = cursor.batch.is_empty() && fragments.0.is_empty();
+        let Some(token) = cursor.resume_token.take_if(|_| is_complete) else {
+            return;
+        };
+
+        if self
+            .plan
+            .heartbeat_interval
+            .is_some_and(|interval| self.last_heartbeat.elapsed() >= interval)
+        {
+            self.last_heartbeat = Instant::now();
+            records.push(self.format.heartbeat(&token));
+        }
+
+        // Tokens are ordered as their texts. A stream that has just been opened can report an earlier one.
+        if token.text("_data") >= self.position.token.as_ref().and_then(|it| it.text("_data")) {
+            self.position.token = Some(token);
+        }
+    }
+
+    /// The offset of the last record covers the others.
+    fn with_position(&mut self, records: Vec<Record>) -> Vec<SourceRecord> {
+        let wrap = |record| SourceRecord {
+            record,
+            partition: Arc::clone(&self.plan.partition),
+            offset: None,
+        };
+        let mut records: Vec<_> = records.into_iter().map(wrap).collect();
+        if let Some(last) = records.last_mut() {
+            last.offset = self.offset();
+            self.reported = self.position.clone();
+        }
+        records
+    }
+}
+
+impl SourceTask for Task {
+    fn accept_losses(&mut self, accepted: &AcceptedLosses) {
+        self.accepted = accepted.clone();
+    }
+
+    fn progress(&self) -> Progress {
+        let mut progress = self.progress.clone();
+        if !matches!(self.phase, Phase::AwaitingFirstCommit | Phase::Finished) {
+            progress.last_contact = self.client.last_contact;
+        }
+        if let Phase::Copying(remaining) = &self.phase {
+            progress
+                .gauges
+                .push(("snapshot_remaining_tables", remaining.len() as u64));
+        }
+        progress
+    }
+
+    fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
+        Box::pin(std::future::ready(self.resume(from)))
+    }
+
+    fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
+        Box::pin(async move {
+            if let Some(failure) = self.failure.take() {
+                return Err(failure);
+            }
+            if self
+                .cursor
+                .as_ref()
+                .is_none_or(|cursor| cursor.batch.is_empty())
+            {
+                self.step().await.map_err(Error::unrelated_to_record)?;
+            }
+            self.drain(room.as_usize())
+        })
+    }
+
+    fn take_positions(&mut self) -> SourceOffsets {
+        if self.position == self.reported {
+            return SourceOffsets::new();
+        }
+        self.reported = self.position.clone();
+        self.offset()
+            .map(|offset| (Arc::clone(&self.plan.partition), offset))
+            .into_iter()
+            .collect()
+    }
+
+    fn will_be_shown(&mut self) {
+        (self.is_preview, self.plan.copy) = (true, CopyMode::InitialOnly);
+    }
+
+    fn is_at_end(&self) -> bool {
+        matches!(self.phase, Phase::Finished)
+    }
+
+    fn delivered<'a>(&'a mut self, up_to: &'a SourceOffsets) -> Step<'a, Result<()>> {
+        if matches!(self.phase, Phase::AwaitingFirstCommit)
+            && up_to.get(&self.plan.partition) == self.offset().as_ref()
+        {
+            self.phase = Phase::Resuming;
+        }
+        Box::pin(async { Ok(()) })
+    }
+}
