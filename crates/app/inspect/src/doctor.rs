@@ -2,7 +2,6 @@
 //!
 //! [`ClusterState::fetch`] sends the requests. [`diagnose`] applies the rules without I/O, and each rule has a test.
 mod activity;
-mod backups;
 mod broker_problems;
 mod coordinators;
 mod offsets;
@@ -11,7 +10,6 @@ mod rules;
 mod state;
 #[cfg(test)]
 mod tests;
-mod tiers;
 
 pub(crate) use activity::REBALANCE_TIME;
 pub(crate) use offsets::{SINK_PREFIX, SQL_PREFIX};
@@ -77,4 +75,36 @@ pub struct Finding {
     pub what: String,
     /// How to solve it. Names in a command are quoted for a POSIX shell.
     pub next_step: String,
+}
+
+/// A [`Finding`] that has no subject yet.
+#[derive(Debug)]
+pub(crate) struct Diagnosis {
+    severity: Severity,
+    what: String,
+    next_step: String,
+}
+
+impl Diagnosis {
+    pub(crate) fn new(
+        severity: Severity,
+        what: impl Into<String>,
+        next_step: impl Into<String>,
+    ) -> Self {
+        Self {
+            severity,
+            what: what.into(),
+            next_step: next_step.into(),
+        }
+    }
+
+    /// Says what has the problem.
+    pub(crate) fn about(self, subject: impl Into<String>) -> Finding {
+        Finding {
+            severity: self.severity,
+            subject: subject.into(),
+            what: self.what,
+            next_step: self.next_step,
+        }
+    }
 }

@@ -33,6 +33,9 @@ mod framing;
 #[allow(missing_docs, reason = "the schema has text only where a name does not say it all")]
 mod generated;
 pub mod layout;
+// Only for brokers and `inspect`: its enums gain a variant with each new kind of problem.
+#[doc(hidden)]
+pub mod problems;
 
 pub use api_key::{ApiKey, UnknownApiKey};
 pub use codec::{Message, Record, Request, Response};

@@ -1,112 +1,323 @@
 //! Pure: turns the problems that a Mainstem broker reports about itself into findings.
-use super::{ClusterState, Finding, Severity};
+use super::{
+    ClusterState, Diagnosis, Finding,
+    Severity::{Broken, Note, Warning},
+};
+use base::Offset;
+use protocol::problems::{BrokerProblem, LogProblem};
+use std::{mem::discriminant, ops::Range};
 use terminal::{byte_size, counted, word};
 
-/// Returns a finding for each line that this release knows.
-pub(super) fn findings(state: &ClusterState) -> impl Iterator<Item = Finding> {
-    state.broker_problems.iter().filter_map(|(broker, line)| {
-        match line.split(' ').collect::<Vec<_>>()[..] {
-            [kind, ref words @ ..] if kind.starts_with("tier-") => super::tiers::finding(*broker, kind, words),
-["isolated"] => Some(Finding {
-                severity: Severity::Broken,
-                subject: format!("broker {broker}"),
-                what: "is cut off from the controllers and the other brokers, and serves no partition that has other replicas".to_owned(),
-                next_step: "start the nodes that are down, or repair the network between them and this broker".to_owned(),
-            }),
-            ["session-expired"] => Some(Finding {
-                severity: Severity::Broken,
-                subject: format!("broker {broker}"),
-                what: "has no session with a controller, so its partitions cannot get other leaders or in-sync replicas".to_owned(),
-                next_step: "start controllers until a majority of them runs, and check that the broker can reach them".to_owned(),
-            }),
-            ["metadata-damaged"] => Some(Finding {
-                severity: Severity::Broken,
-                subject: format!("controller {broker}"),
-                what: "has a damaged metadata log, and has not repaired it yet".to_owned(),
-                next_step: "keep it running, because the repair needs its memory; its log says what is in the way".to_owned(),
-            }),
-            ["metadata-repaired"] => Some(Finding {
-                severity: Severity::Note,
-                subject: format!("controller {broker}"),
-                what: "has repaired its metadata log".to_owned(),
-                next_step: "check its disk; its log names the damaged file".to_owned(),
-            }),
-            [kind, topic, index, count, ref rest @ ..] => {
-                let log = DamagedLog { broker: *broker, topic, index: index.parse().ok()? };
-                log.finding(state, kind, count.parse().ok()?, rest.first().copied())
-            }
-            _ => None,
+const CHECK_STORE: &str =
+    "check the bucket, the network and the login; the broker keeps trying, and skips no record";
+
+/// Returns the findings about brokers and their logs, and then those about restore points.
+pub(super) fn findings(state: &ClusterState) -> Vec<Finding> {
+    let (of_backups, mut shown): (Vec<_>, Vec<_>) = state
+        .broker_problems
+        .iter()
+        .partition(|(_, problem)| is_about_backups(problem));
+
+    // All brokers look at the same bucket, so one report of each kind is enough.
+    for report @ (_, problem) in of_backups {
+        let kind = discriminant(problem);
+        if !shown.iter().any(|(_, other)| discriminant(other) == kind) {
+            shown.push(report);
         }
-    })
+    }
+
+    shown
+        .into_iter()
+        .map(|(broker, problem)| finding(state, *broker, problem))
+        .collect()
 }
 
-struct DamagedLog<'a> {
+/// Explains one problem that `broker` has reported.
+pub(super) fn finding(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Finding {
+    diagnose(state, broker, problem).about(subject(broker, problem))
+}
+
+fn is_about_backups(problem: &BrokerProblem) -> bool {
+    matches!(
+        problem,
+        BrokerProblem::BackupFailed { .. }
+            | BrokerProblem::BackupLate { .. }
+            | BrokerProblem::BackupExpiryFailed { .. }
+            | BrokerProblem::BackupDamaged { .. }
+    )
+}
+
+fn subject(broker: i32, problem: &BrokerProblem) -> String {
+    match problem {
+        BrokerProblem::MetadataDamaged | BrokerProblem::MetadataRepaired => {
+            format!("controller {broker}")
+        }
+        BrokerProblem::Log {
+            topic,
+            partition,
+            problem,
+        } => match problem {
+            LogProblem::Damaged { .. }
+            | LogProblem::Missing { .. }
+            | LogProblem::SetAside { .. }
+            | LogProblem::TierLost(_) => format!("{topic}-{partition} on broker {broker}"),
+            _ => format!("{topic}-{partition}"),
+        },
+        _ if is_about_backups(problem) => "backup".to_owned(),
+        _ => format!("broker {broker}"),
+    }
+}
+
+fn diagnose(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Diagnosis {
+    match problem {
+        BrokerProblem::Isolated => Diagnosis::new(
+            Broken,
+            "is cut off from the controllers and the other brokers, and serves no partition that \
+             has other replicas",
+            "start the nodes that are down, or repair the network between them and this broker",
+        ),
+        BrokerProblem::SessionExpired => Diagnosis::new(
+            Broken,
+            "has no session with a controller, so its partitions cannot get other leaders or \
+             in-sync replicas",
+            "start controllers until a majority of them runs, and check that the broker can \
+             reach them",
+        ),
+        BrokerProblem::MetadataDamaged => Diagnosis::new(
+            Broken,
+            "has a damaged metadata log, and has not repaired it yet",
+            "keep it running, because the repair needs its memory; its log says what is in the way",
+        ),
+        BrokerProblem::MetadataRepaired => Diagnosis::new(
+            Note,
+            "has repaired its metadata log",
+            "check its disk; its log names the damaged file",
+        ),
+
+        BrokerProblem::TierFailing { partitions, reason } => Diagnosis::new(
+            Broken,
+            format!(
+                "cannot use its remote store for {}, so its disks fill and readers of old \
+                 records wait: {reason}",
+                counted(*partitions, "partition")
+            ),
+            CHECK_STORE,
+        ),
+        BrokerProblem::TierLeaderless { partitions, reason } => Diagnosis::new(
+            Broken,
+            format!(
+                "has no records of {}, and cannot lead before it has read the remote store: \
+                 {reason}",
+                counted(*partitions, "partition")
+            ),
+            CHECK_STORE,
+        ),
+        BrokerProblem::TierWaiting(other) => Diagnosis::new(
+            Warning,
+            format!("uploads nothing, because broker {other} has no remote store or another one"),
+            format!(
+                "start broker {other} with this release and the same `mainstem.remote.url`, or \
+                 unregister it"
+            ),
+        ),
+
+        BrokerProblem::BackupFailed { reason } => Diagnosis::new(
+            Warning,
+            format!("cannot make a restore point: {reason}"),
+            "remove the cause; the brokers keep trying, and clients are not affected",
+        ),
+        BrokerProblem::BackupLate { seconds } => Diagnosis::new(
+            Warning,
+            format!(
+                "has made no restore point for {}",
+                counted(*seconds, "second")
+            ),
+            "check that the bucket responds, and that all brokers have mainstem.backup.url; a \
+             first upload can take this long",
+        ),
+        BrokerProblem::BackupExpiryFailed { reason } => Diagnosis::new(
+            Warning,
+            format!("cannot delete old restore points: {reason}"),
+            "check that the brokers may list and delete objects",
+        ),
+        BrokerProblem::BackupDamaged { objects } => Diagnosis::new(
+            Warning,
+            format!(
+                "has {} in its bucket",
+                counted(*objects, "damaged or missing object")
+            ),
+            "the brokers upload those records again; check the next point with `mainstem backup \
+             verify`, and the bucket's lifecycle rules",
+        ),
+
+        BrokerProblem::Log {
+            topic,
+            partition,
+            problem,
+        } => {
+            let replica = Replica {
+                state,
+                broker,
+                topic,
+                partition: *partition,
+            };
+            replica.diagnose(problem)
+        }
+        BrokerProblem::Unknown(line) => Diagnosis::new(
+            Warning,
+            format!("reports a problem that this release does not know: {line}"),
+            "run `mainstem doctor` of the broker's release, or see the broker's log",
+        ),
+    }
+}
+
+/// The log of a partition on the broker that reports a problem with it.
+struct Replica<'a> {
+    state: &'a ClusterState,
     broker: i32,
     topic: &'a str,
-    index: i32,
+    partition: i32,
 }
 
-impl DamagedLog<'_> {
-    fn finding(
-        &self,
-        state: &ClusterState,
-        kind: &str,
-        count: u64,
-        offset: Option<&str>,
-    ) -> Option<Finding> {
-        let Self {
-            broker,
-            topic,
-            index,
-        } = *self;
-        let what = match kind {
-            "damaged" => format!(
-                "has {}, the first at offset {}",
-                counted(count, "damaged place"),
-                offset?
-            ),
-            "missing" => format!("has lost the records of {}", counted(count, "offset")),
-            "set-aside" => format!(
-                "has {} of records that recovery set aside",
-                byte_size(count)
-            ),
-            _ => return None,
-        };
-
-        let (severity, next_step) = match kind {
-            "set-aside" => (
-                Severity::Warning,
-                "look at the files `*.set-aside` in its folder with `mainstem dump`, and delete them when nobody needs them".to_owned(),
-            ),
-            _ if self.has_other_replica(state) => (
-                Severity::Warning,
-                "wait: the broker copies these records from another replica; if this stays, see its log".to_owned(),
-            ),
-            "damaged" => (
-                Severity::Broken,
+impl Replica<'_> {
+    fn diagnose(&self, problem: &LogProblem) -> Diagnosis {
+        match problem {
+            LogProblem::Damaged { places, first } => self.damaged(*places, *first),
+            LogProblem::Missing { offsets } => self.missing(*offsets),
+            LogProblem::SetAside { bytes } => Diagnosis::new(
+                Warning,
                 format!(
-                    "consumers stop there; restore a backup, or move each group behind the damage with `mainstem group reset GROUP --topic {} \
-                     --to-offset OFFSET --execute`; `mainstem dump` shows the offsets",
-                    word(&format!("{topic}:{index}"))
+                    "has {} of records that recovery set aside",
+                    byte_size(*bytes)
+                ),
+                "look at the files `*.set-aside` in its folder with `mainstem dump`, and delete \
+                 them when nobody needs them",
+            ),
+
+            LogProblem::CompactionFailed { reason } => Diagnosis::new(
+                Warning,
+                format!("cannot be compacted, so it grows: {reason}"),
+                "see the log of the broker; when the cause is gone, compaction goes on within an \
+                 hour",
+            ),
+            LogProblem::CompactionLate { seconds } => Diagnosis::new(
+                Warning,
+                format!(
+                    "has waited for compaction for {}",
+                    counted(seconds / 3600, "hour")
+                ),
+                "raise `log.cleaner.io.max.bytes.per.second` or `log.cleaner.threads` if the \
+                 disk can do more",
+            ),
+
+            LogProblem::TierStuck { url } => Diagnosis::new(
+                Broken,
+                format!("cannot work on its remote tier, because {url} is damaged or missing"),
+                "put the object back; of a manifest, you can delete both copies, which gives up \
+                 the last change",
+            ),
+            LogProblem::TierLost(offset) => Diagnosis::new(
+                Warning,
+                format!(
+                    "keeps its segments, because the bucket has lost the object with offset \
+                     {offset}"
+                ),
+                format!(
+                    "if this stays, let broker {} lead the partition, so that it uploads them \
+                     again",
+                    self.broker
                 ),
             ),
-            _ => (
-                Severity::Warning,
-                "start the other replicas, if there are any; without them consumers skip these offsets; restore a backup, or write the records again".to_owned(),
+            LogProblem::TierFenced(epoch) => Diagnosis::new(
+                Broken,
+                format!(
+                    "cannot use its remote tier, which a leader of the later epoch {epoch} has \
+                     written"
+                ),
+                "another copy of this cluster uses the bucket, or these disks are an old copy; \
+                 stop the wrong cluster, or use `mainstem restore`",
             ),
-        };
-        Some(Finding {
-            severity,
-            subject: format!("{topic}-{index} on broker {broker}"),
-            what,
-            next_step,
-        })
+            LogProblem::TierMissing(offsets) => Diagnosis::new(
+                Broken,
+                format!("has {} in neither tier", describe(offsets)),
+                self.repair_or_skip("let a replica lead that still has them", offsets.end),
+            ),
+            LogProblem::TierDamaged { offsets, url } => Diagnosis::new(
+                Broken,
+                format!(
+                    "cannot read {}, because {url} is damaged or missing",
+                    describe(offsets)
+                ),
+                self.repair_or_skip("put the object back", offsets.end),
+            ),
+        }
     }
 
-    /// Whether another replica is in sync, and so has the records.
-    fn has_other_replica(&self, state: &ClusterState) -> bool {
-        let topic = state.topics.iter().find(|topic| *topic.name == *self.topic);
-        let partition = topic.and_then(|topic| topic.partition(self.index));
-        partition.is_some_and(|partition| partition.isr.iter().any(|id| id.0 != self.broker))
+    fn damaged(&self, places: u64, first: Offset) -> Diagnosis {
+        let places = counted(places, "damaged place");
+        let what = format!("has {places}, the first at offset {first}");
+        if self.has_other_in_sync_replica() {
+            return repairs_itself(what);
+        }
+
+        let next_step = format!(
+            "consumers stop there; restore a backup, or move each group behind the damage with \
+             `{}`; `mainstem dump` shows the offsets",
+            self.reset_command("OFFSET")
+        );
+        Diagnosis::new(Broken, what, next_step)
     }
+
+    fn missing(&self, offsets: u64) -> Diagnosis {
+        let what = format!("has lost the records of {}", counted(offsets, "offset"));
+        if self.has_other_in_sync_replica() {
+            return repairs_itself(what);
+        }
+
+        Diagnosis::new(
+            Warning,
+            what,
+            "start the other replicas, if there are any; without them consumers skip these \
+             offsets; restore a backup, or write the records again",
+        )
+    }
+
+    /// Returns the next step for a gap in the remote tier that ends before `end`.
+    fn repair_or_skip(&self, repair: &str, end: Offset) -> String {
+        format!(
+            "consumers stop there; {repair}, or move each group with `{}`, or delete the records \
+             before {end}",
+            self.reset_command(&end.to_string())
+        )
+    }
+
+    fn reset_command(&self, offset: &str) -> String {
+        let partition = format!("{}:{}", self.topic, self.partition);
+        format!(
+            "mainstem group reset GROUP --topic {} --to-offset {offset} --execute",
+            word(&partition)
+        )
+    }
+
+    fn has_other_in_sync_replica(&self) -> bool {
+        self.state
+            .topics
+            .iter()
+            .find(|topic| *topic.name == *self.topic)
+            .and_then(|topic| topic.partition(self.partition))
+            .is_some_and(|partition| partition.isr.iter().any(|id| id.0 != self.broker))
+    }
+}
+
+fn repairs_itself(what: String) -> Diagnosis {
+    Diagnosis::new(
+        Warning,
+        what,
+        "wait: the broker copies these records from another replica; if this stays, see its log",
+    )
+}
+
+fn describe(offsets: &Range<Offset>) -> String {
+    let last = offsets.end.0.saturating_sub(1);
+    format!("the offsets {} to {last}", offsets.start)
 }

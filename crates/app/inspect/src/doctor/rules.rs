@@ -1,6 +1,6 @@
 //! Pure: the rules that turn the state of a cluster into findings.
 use super::{
-    Area, ClusterState, Finding, Severity, backups, broker_problems, coordinators, offsets,
+    Area, ClusterState, Finding, Severity, broker_problems, coordinators, offsets,
     partitions::ReplicaCheck,
 };
 use crate::{Mark, is_internal};
@@ -33,7 +33,6 @@ pub(crate) fn diagnose_area(
         Area::Partitions => {
             marks(state, &mut findings);
             findings.extend(broker_problems::findings(state));
-            findings.extend(backups::findings(state));
             topics(state, &mut findings);
             log_dirs(state, &mut findings);
             compaction(state, &mut findings);
@@ -335,28 +334,7 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
         }
 
         for problem in &cleaner.problems {
-            let mut words = problem.splitn(3, ' ');
-            let (Some(partition), Some(kind), Some(rest)) =
-                (words.next(), words.next(), words.next())
-            else {
-                continue;
-            };
-
-            let (what, next_step) = match (kind, rest.parse::<u64>()) {
-                ("late", Ok(seconds)) => (
-                    format!(
-                        "has waited for compaction for {}",
-                        counted(seconds / 3600, "hour")
-                    ),
-                    "raise `log.cleaner.io.max.bytes.per.second` or `log.cleaner.threads` if the disk can do more",
-                ),
-                ("failed", _) => (
-                    format!("cannot be compacted, so it grows: {rest}"),
-                    "see the log of the broker; when the cause is gone, compaction goes on within an hour",
-                ),
-                _ => continue,
-            };
-            add(findings, Severity::Warning, partition, what, next_step);
+            findings.push(broker_problems::finding(state, cleaner.broker, problem));
         }
     }
 }

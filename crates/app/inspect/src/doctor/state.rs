@@ -10,6 +10,7 @@ use client::{
     },
 };
 use jiff::Timestamp;
+use protocol::problems::{BROKER_PROBLEMS, BrokerProblem, CLEANER_PROBLEMS};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -26,8 +27,8 @@ pub struct ClusterState {
     /// The settings in [`SETTINGS`], by topic.
     pub(super) settings: BTreeMap<String, BTreeMap<String, String>>,
     pub(super) cleaners: Vec<Cleaner>,
-    /// Lines from [`BROKER_PROBLEMS`], each with its broker.
-    pub(super) broker_problems: Vec<(i32, String)>,
+    /// The problems in [`BROKER_PROBLEMS`], each with its broker.
+    pub(super) broker_problems: Vec<(i32, BrokerProblem)>,
     pub(super) groups: Vec<GroupLag>,
     pub(super) stuck_groups: Vec<StuckGroup>,
     pub(super) hanging_transactions: Vec<OpenTransaction>,
@@ -242,8 +243,8 @@ pub(super) struct Cleaner {
     pub(super) broker: i32,
     /// The setting that turns it off.
     pub(super) off: Option<&'static str>,
-    /// Lines from [`CLEANER_PROBLEMS`].
-    pub(super) problems: Vec<String>,
+    /// The problems in [`CLEANER_PROBLEMS`].
+    pub(super) problems: Vec<BrokerProblem>,
 }
 
 #[derive(Debug, Default)]
@@ -359,14 +360,6 @@ impl ClusterState {
     }
 }
 
-/// A Mainstem broker responds with a line for each log that is not compacted as it should be: `PARTITION failed REASON` or
-/// `PARTITION late SECONDS`. Apache Kafka has nothing of this name.
-const CLEANER_PROBLEMS: &str = "mainstem.cleaner.problems";
-
-/// A Mainstem broker responds with a line for each other problem that it knows of: `isolated`, `session-expired`,
-/// `metadata-damaged`, `metadata-repaired`, `damaged TOPIC INDEX PLACES OFFSET`, `missing TOPIC INDEX OFFSETS` or `set-aside TOPIC INDEX BYTES`.
-const BROKER_PROBLEMS: &str = "mainstem.broker.problems";
-
 impl ClusterState {
     async fn fetch_problems(&mut self, admin: &Admin, broker: NodeId) {
         const TURNED_OFF: [(&str, &str, &str); 2] = [
@@ -404,7 +397,12 @@ impl ClusterState {
                 .as_deref()
         };
 
-        let lines = |name: &str| value(name).unwrap_or_default().lines().map(str::to_owned);
+        let problems = |name: &str| {
+            value(name)
+                .unwrap_or_default()
+                .lines()
+                .map(BrokerProblem::parse)
+        };
         let off = TURNED_OFF.iter().find(|(key, off, _)| {
             value(key).is_some_and(|value| value.trim().eq_ignore_ascii_case(off))
         });
@@ -413,10 +411,10 @@ impl ClusterState {
         self.cleaners.push(Cleaner {
             broker: broker.0,
             off: off.map(|(.., setting)| *setting),
-            problems: lines(CLEANER_PROBLEMS).collect(),
+            problems: problems(CLEANER_PROBLEMS).collect(),
         });
         self.broker_problems
-            .extend(lines(BROKER_PROBLEMS).map(|line| (broker.0, line)));
+            .extend(problems(BROKER_PROBLEMS).map(|problem| (broker.0, problem)));
     }
 }
 

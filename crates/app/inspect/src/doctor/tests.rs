@@ -10,6 +10,7 @@ use client::{
         TransactionDescription, TransactionState,
     },
 };
+use protocol::problems::BrokerProblem;
 use std::{collections::BTreeMap, sync::Arc};
 
 fn topic(replicas: &[i32], isr: &[i32], leader: Option<i32>) -> Arc<Topic> {
@@ -57,7 +58,7 @@ fn offsets_topic(policy: &str) -> ClusterState {
 }
 
 fn cleaner(policy: &str, off: Option<&'static str>, problem: &str) -> ClusterState {
-    let problems = problem.lines().map(str::to_owned).collect();
+    let problems = problem.lines().map(BrokerProblem::parse).collect();
     let state = with_topic(topic(&[1], &[1], Some(1)), &[("cleanup.policy", policy)]);
     ClusterState {
         cleaners: vec![Cleaner {
@@ -212,7 +213,7 @@ fn internal(name: &str, key: &str, value: &str) -> ClusterState {
 fn reporting(replicas: &[i32], line: &str) -> ClusterState {
     let state = with_topic(topic(replicas, replicas, Some(1)), &[]);
     ClusterState {
-        broker_problems: vec![(1, line.to_owned())],
+        broker_problems: vec![(1, BrokerProblem::parse(line))],
         ..state
     }
 }
@@ -400,6 +401,11 @@ fn every_problem_has_a_finding_with_a_next_step() {
             reporting(&[1], "backup damaged 2"),
             Warning,
             "2 damaged or missing objects",
+        ),
+        (
+            reporting(&[1], "from-a-later-release t 0 5"),
+            Warning,
+            "does not know: from-a-later-release t 0 5",
         ),
         (reporting(&[1], "isolated"), Broken, "is cut off"),
         (
@@ -617,7 +623,6 @@ fn a_healthy_cluster_has_no_findings() {
         transaction(TransactionState::PrepareCommit, 6),
         transaction(TransactionState::CompleteCommit, 99),
         internal("__share_group_state", "retention.ms", "-1"),
-        reporting(&[1], "from-a-later-release t 0 5"),
     ] {
         assert_eq!(diagnose(&state, Error::to_string), [], "{state:?}");
     }

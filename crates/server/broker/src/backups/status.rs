@@ -1,5 +1,6 @@
 //! What a broker knows about the backups of its cluster, for metrics, `mainstem doctor` and the log.
 use backup::{Error, Point};
+use protocol::problems::BrokerProblem;
 use std::time::{Duration, Instant};
 use telemetry::Encoder;
 
@@ -60,29 +61,31 @@ impl Status {
         Duration::from_millis(u64::try_from(now_ms - since_ms).unwrap_or(0))
     }
 
-    /// Returns lines for `mainstem doctor`.
-    pub(crate) fn problems(&self, now_ms: i64) -> Vec<String> {
+    /// Returns the problems for `mainstem doctor`.
+    pub(crate) fn problems(&self, now_ms: i64) -> Vec<BrokerProblem> {
         // A broker that is not the coordinator learns of a point up to one interval late.
         let age = self.age(now_ms);
         let max_age = self
             .interval
             .saturating_mul(3)
             .saturating_add(FAILURE_TOLERANCE * 2);
-        let lines = [
-            self.failure
-                .as_ref()
-                .map(|reason| format!("backup failed {reason}")),
-            (age > max_age).then(|| format!("backup late {}", age.as_secs())),
-            self.expiry_failure
-                .as_ref()
-                .map(|reason| format!("backup unexpired {reason}")),
-            (self.damaged_objects > 0).then(|| format!("backup damaged {}", self.damaged_objects)),
-        ];
-        lines
-            .into_iter()
-            .flatten()
-            .map(|line| line.replace('\n', " "))
-            .collect()
+
+        let mut problems = Vec::new();
+        if let Some(reason) = self.failure.clone() {
+            problems.push(BrokerProblem::BackupFailed { reason });
+        }
+        if age > max_age {
+            problems.push(BrokerProblem::BackupLate {
+                seconds: age.as_secs(),
+            });
+        }
+        if let Some(reason) = self.expiry_failure.clone() {
+            problems.push(BrokerProblem::BackupExpiryFailed { reason });
+        }
+        if let objects @ 1.. = self.damaged_objects as u64 {
+            problems.push(BrokerProblem::BackupDamaged { objects });
+        }
+        problems
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {

@@ -8,6 +8,7 @@ use super::{
     topics::{Topic, TopicTable},
 };
 use base::{LeaderEpoch, Offset, TopicId};
+use protocol::problems::BrokerProblem;
 use std::sync::Arc;
 use storage::{Error, Log};
 
@@ -44,7 +45,7 @@ impl Tiering {
     }
 
     /// Returns the lines of the broker's report.
-    pub(crate) fn problems(&self, topics: &TopicTable) -> Vec<String> {
+    pub(crate) fn problems(&self, topics: &TopicTable) -> Vec<BrokerProblem> {
         let mut remotes = Vec::new();
         for topic in topics.iter() {
             remotes.extend(topic.partitions.values().filter_map(|led| led.tier.get()));
@@ -55,7 +56,7 @@ impl Tiering {
                     .filter_map(|followed| followed.tier.get()),
             );
         }
-        problems::lines(self, &remotes, &|id| topics.by_id(id).is_some())
+        problems::report(self, &remotes, &|id| topics.by_id(id).is_some())
     }
 }
 

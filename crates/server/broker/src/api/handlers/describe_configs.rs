@@ -17,6 +17,7 @@ use crate::{
 };
 use ::metadata::ConfigResourceType;
 use config::{Entry, Source};
+use protocol::problems::{BROKER_PROBLEMS, BrokerProblem, CLEANER_PROBLEMS, LogProblem};
 use protocol::{
     DescribeConfigsRequest, DescribeConfigsResponse,
     describe_configs::{
@@ -36,12 +37,6 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
         permission!(ClusterAction on Cluster),
     ]),
 };
-
-/// A line for each log that is not compacted as it should be: `PARTITION failed REASON` or `PARTITION late SECONDS`.
-const CLEANER_PROBLEMS: &str = "mainstem.cleaner.problems";
-/// A line for each other problem: `isolated`, `session-expired`, `damaged TOPIC INDEX PLACES OFFSET`, `missing TOPIC INDEX OFFSETS`,
-/// `set-aside TOPIC INDEX BYTES`, `backup KIND DETAIL`, `metadata-damaged` or `metadata-repaired`.
-const BROKER_PROBLEMS: &str = "mainstem.broker.problems";
 
 pub(crate) async fn handle(
     context: &RequestContext,
@@ -219,66 +214,79 @@ fn entries(
 }
 
 fn cleaner_problems(cleaning: &Cleaning) -> Entry {
-    let mut lines = Vec::new();
-    for (partition, problem) in cleaning.problems() {
-        lines.push(match problem {
-            // One line, whatever a path has in it.
-            Problem::Failed(reason) => format!("{partition} failed {}", reason.replace('\n', " ")),
-            Problem::Late(waited) => format!("{partition} late {}", waited.as_secs()),
-        });
+    let mut problems = Vec::new();
+    for (log, problem) in cleaning.problems() {
+        let problem = match problem {
+            Problem::Failed(reason) => LogProblem::CompactionFailed { reason },
+            Problem::Late(waited) => LogProblem::CompactionLate {
+                seconds: waited.as_secs(),
+            },
+        };
+        problems.push(problem.of(&log.topic, log.partition));
     }
+
     report(
         CLEANER_PROBLEMS,
-        &lines,
+        &problems,
         "What keeps logs from being compacted.",
     )
 }
 
 fn broker_problems(services: &Services) -> Entry {
-    let mut lines = Vec::new();
+    let mut problems = Vec::new();
     match services.node.contact() {
         Contact::Controller => {}
-        Contact::BrokersOnly => lines.push("session-expired".to_owned()),
-        Contact::Isolated => lines.push("isolated".to_owned()),
+        Contact::BrokersOnly => problems.push(BrokerProblem::SessionExpired),
+        Contact::Isolated => problems.push(BrokerProblem::Isolated),
     }
 
     match services.controller.voter().map(quorum::Quorum::log_damage) {
-        Some(damage) if damage.is_unrepaired => lines.push("metadata-damaged".to_owned()),
-        Some(damage) if damage.found > 0 => lines.push("metadata-repaired".to_owned()),
+        Some(damage) if damage.is_unrepaired => problems.push(BrokerProblem::MetadataDamaged),
+        Some(damage) if damage.found > 0 => problems.push(BrokerProblem::MetadataRepaired),
         _ => {}
     }
 
     if let Some(backups) = services.backups.get() {
-        lines.extend(backups.status.lock().problems(services.node.now_ms()));
+        problems.extend(backups.status.lock().problems(services.node.now_ms()));
     }
     for log in services.storage.logs() {
-        let damage = log.damage();
-        let storage::TopicPartition { topic, partition } = log.partition();
-        if let Some(offset) = damage.first_damaged_offset {
-            lines.push(format!(
-                "damaged {topic} {partition} {} {offset}",
-                damage.damaged_places
-            ));
-        }
-        let counts = [
-            ("missing", damage.missing_offsets),
-            ("set-aside", damage.set_aside_bytes),
-        ];
-        let counts = counts.into_iter().filter(|(_, count)| *count > 0);
-        lines.extend(counts.map(|(kind, count)| format!("{kind} {topic} {partition} {count}")));
+        problems.extend(log_damage(&log));
+    }
+    if let Some(tiering) = &services.tiering {
+        problems.extend(tiering.problems(&services.topics.load()));
     }
 
-    if let Some(tiering) = &services.tiering {
-        lines.extend(tiering.problems(&services.topics.load()));
-    }
     report(
         BROKER_PROBLEMS,
-        &lines,
+        &problems,
         "What this broker knows to be wrong with its session and its logs.",
     )
 }
 
-fn report(name: &str, lines: &[String], documentation: &'static str) -> Entry {
+fn log_damage(log: &storage::Log) -> impl Iterator<Item = BrokerProblem> {
+    let damage = log.damage();
+    let mut problems = Vec::new();
+    if let Some(first) = damage.first_damaged_offset {
+        problems.push(LogProblem::Damaged {
+            places: damage.damaged_places,
+            first,
+        });
+    }
+    if let offsets @ 1.. = damage.missing_offsets {
+        problems.push(LogProblem::Missing { offsets });
+    }
+    if let bytes @ 1.. = damage.set_aside_bytes {
+        problems.push(LogProblem::SetAside { bytes });
+    }
+
+    let name = log.partition();
+    problems
+        .into_iter()
+        .map(|problem| problem.of(&name.topic, name.partition))
+}
+
+fn report(name: &str, problems: &[BrokerProblem], documentation: &'static str) -> Entry {
+    let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
     Entry {
         name: name.to_owned(),
         value: Some(lines.join("\n")),

@@ -1,6 +1,7 @@
 //! What is wrong with the remote tier, for the log, the metrics and `doctor`.
 use super::{RemoteLog, Role, Tiering};
 use base::{Offset, TopicId};
+use protocol::problems::{BrokerProblem, LogProblem};
 use std::{
     ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -73,89 +74,79 @@ impl RemoteLog {
     }
 }
 
-/// Returns the lines of the broker's report:
-///
-/// ```text
-/// tier-waiting BROKER                          tier-fenced TOPIC PARTITION EPOCH
-/// tier-failing PARTITIONS REASON               tier-missing TOPIC PARTITION FROM TO
-/// tier-unled PARTITIONS REASON                 tier-damaged TOPIC PARTITION FROM TO URL
-/// tier-stuck TOPIC PARTITION URL               tier-lost TOPIC PARTITION FROM
-/// ```
-pub(crate) fn lines(
+/// Returns the problems of the remote tier, for the broker's report.
+pub(crate) fn report(
     tiering: &Tiering,
     remotes: &[&Arc<RemoteLog>],
     exists: &dyn Fn(TopicId) -> bool,
-) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut failing = Vec::new();
-    let mut is_in_use = false;
+) -> Vec<BrokerProblem> {
+    let mut report = Vec::new();
+
+    // An outage of the store hits every partition, so it is reported once, with the first reason.
+    let mut failures = Vec::new();
     for remote in remotes {
-        is_in_use |= remote.log.is_tiered();
-        let name = format!(
-            "{} {}",
-            remote.log.partition().topic,
-            remote.log.partition().partition
-        );
-        let start = remote.log.earliest_offset();
-        let holes = remote
-            .manifest()
-            .map(|manifest| manifest.holes.clone())
-            .unwrap_or_default();
-
-        for hole in holes.iter().filter(|hole| hole.end > start) {
-            lines.push(format!(
-                "tier-missing {name} {} {}",
-                hole.start.max(start),
-                hole.end
-            ));
-        }
-
-        let problems = remote.problems.lock();
-        for (offsets, key) in problems
-            .damaged
-            .iter()
-            .filter(|(offsets, _)| offsets.end > start)
-        {
-            lines.push(format!(
-                "tier-damaged {name} {} {} {}/{key}",
-                offsets.start, offsets.end, tiering.store
-            ));
-        }
-
-        match (&problems.step, &problems.request) {
-            (Some(Error::Fenced(epoch)), _) => lines.push(format!("tier-fenced {name} {epoch}")),
-            (Some(Error::Damaged(key)), _) => {
-                lines.push(format!("tier-stuck {name} {}/{key}", tiering.store));
-            }
-            (Some(Error::Missing(offsets)), _) => {
-                lines.push(format!("tier-lost {name} {}", offsets.start));
-            }
-            (Some(error), _) => failing.push(error.to_string()),
-            (None, Some((at, problem))) if at.elapsed() < REMEMBERED => {
-                failing.push(problem.clone())
-            }
-            _ => {}
+        let name = remote.log.partition();
+        for problem in log_problems(tiering, remote, &mut failures) {
+            report.push(problem.of(&name.topic, name.partition));
         }
     }
+    if let Some(reason) = failures.first().cloned() {
+        let partitions = failures.len() as u64;
+        report.push(BrokerProblem::TierFailing { partitions, reason });
+    }
 
-    let lookups = tiering.empty_leaders.lock();
-    let unled = lookups
+    let failed_lookups: Vec<String> = tiering
+        .empty_leaders
+        .lock()
         .iter()
-        .filter(|((id, _), _)| exists(*id))
-        .filter_map(|(_, lookup)| lookup.failure.clone());
-    for (kind, reasons) in [("tier-failing", failing), ("tier-unled", unled.collect())] {
-        lines.extend(
-            reasons
-                .first()
-                .map(|reason| format!("{kind} {} {}", reasons.len(), reason.replace('\n', " "))),
-        );
+        .filter(|((topic_id, _), _)| exists(*topic_id))
+        .filter_map(|(_, lookup)| lookup.failure.clone())
+        .collect();
+    if let Some(reason) = failed_lookups.first().cloned() {
+        let partitions = failed_lookups.len() as u64;
+        report.push(BrokerProblem::TierLeaderless { partitions, reason });
     }
 
-    lines.extend(
-        tiering
-            .unprepared_broker()
-            .filter(|_| is_in_use)
-            .map(|broker| format!("tier-waiting {broker}")),
-    );
-    lines
+    if remotes.iter().any(|remote| remote.log.is_tiered()) {
+        report.extend(tiering.unprepared_broker().map(BrokerProblem::TierWaiting));
+    }
+    report
+}
+
+/// Returns the problems that are the partition's own. One of the store is added to `failures`.
+fn log_problems(
+    tiering: &Tiering,
+    remote: &RemoteLog,
+    failures: &mut Vec<String>,
+) -> Vec<LogProblem> {
+    let url_of = |key: &str| format!("{}/{key}", tiering.store);
+    let mut found = Vec::new();
+
+    // Nobody misses offsets that have been deleted since.
+    let start = remote.log.earliest_offset();
+    if let Some(manifest) = remote.manifest() {
+        for hole in manifest.holes.iter().filter(|hole| hole.end > start) {
+            found.push(LogProblem::TierMissing(hole.start.max(start)..hole.end));
+        }
+    }
+
+    let problems = remote.problems.lock();
+    for (offsets, key) in &problems.damaged {
+        if offsets.end > start {
+            found.push(LogProblem::TierDamaged {
+                offsets: offsets.clone(),
+                url: url_of(key),
+            });
+        }
+    }
+
+    match (&problems.step, &problems.request) {
+        (Some(Error::Fenced(epoch)), _) => found.push(LogProblem::TierFenced(*epoch)),
+        (Some(Error::Damaged(key)), _) => found.push(LogProblem::TierStuck { url: url_of(key) }),
+        (Some(Error::Missing(offsets)), _) => found.push(LogProblem::TierLost(offsets.start)),
+        (Some(error), _) => failures.push(error.to_string()),
+        (None, Some((at, reason))) if at.elapsed() < REMEMBERED => failures.push(reason.clone()),
+        _ => {}
+    }
+    found
 }
