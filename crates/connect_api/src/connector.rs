@@ -20,6 +20,7 @@ use crate::{
     payload::Parts,
     progress::Progress,
     record::{Document, Header, Record, SinkRecord, SourceOffsets, SourceRecord, WrittenRecord},
+    status::WaitKind,
     tables::ServedTable,
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
@@ -181,6 +182,11 @@ pub trait SourceTask: Send {
 
     /// Returns what the task waits for before it can return records that are there. The status of the task shows it.
     fn waits_for(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the kind of what [`SourceTask::waits_for`] describes, for the health view.
+    fn wait_kind(&self) -> Option<WaitKind> {
         None
     }
 

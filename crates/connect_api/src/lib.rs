@@ -21,6 +21,7 @@ pub mod progress;
 pub mod proxy;
 pub mod record;
 pub mod resources;
+pub mod status;
 pub mod tables;
 pub mod transactions;
 

@@ -21,6 +21,7 @@ use connect_api::{
     connector::{Connector, Finding, SourceTask, Step},
     plugin::ConnectorPlugin,
     record::{Document, SourceOffsets, SourceRecord},
+    status::WaitKind,
     transactions::ExactlyOnceSupport,
 };
 use file_io::blocking::Blocking;
@@ -149,6 +150,11 @@ impl SourceTask for Task {
 
     fn is_at_end(&self) -> bool {
         !self.0.lock().idle_time().is_zero()
+    }
+
+    fn wait_kind(&self) -> Option<WaitKind> {
+        // It waits only for files that cannot be read.
+        Some(WaitKind::MissingInput)
     }
 
     fn waits_for(&self) -> Option<String> {

@@ -2,6 +2,7 @@
 use crate::{Error, Role, RoleFuture, service::Threads};
 use config::{Properties, policy::Notice};
 use connect::{Connect, catalogue::Catalogue, control::Problem, herder::State};
+use connect_api::status::{Trace, loss_trace};
 use connectors::mirror::{self, Flow};
 pub use connectors::mirror::{Area, Comparison, Finding, Severity};
 use std::{
@@ -174,7 +175,7 @@ impl Handle {
                 let is_current = status.worker_id.as_ref().is_none_or(|id| *id == own_id)
                     && !ignored.iter().any(|loss| trace.contains(loss));
                 if status.state == State::Failed && is_current {
-                    return Some(self.failure(name, &for_command(trace, name)));
+                    return Some(self.failure(name, &for_command(trace)));
                 }
             }
         }
@@ -183,12 +184,12 @@ impl Handle {
 }
 
 /// Adapts the advice in a status to a process that ends, and that has no REST API.
-fn for_command(trace: &str, connector: &str) -> String {
-    let trace = trace
-        .split_once("\nStarts again")
-        .map_or(trace, |(reason, _)| reason);
-    let advice = format!("`mainstem connect accept-loss {connector}`, or set its offsets");
-    trace.replace(&advice, "the mirror with --accept-loss")
+fn for_command(trace: &str) -> String {
+    let (error, _) = Trace(trace).split_restart();
+    match Trace(error).loss() {
+        Some(loss) => loss_trace(loss, "the mirror with --accept-loss"),
+        None => error.to_owned(),
+    }
 }
 
 impl Role for Handle {

@@ -82,7 +82,7 @@ impl RestartTimer {
             .filter(|_| allows_restart);
         self.due = pause.and_then(|pause| now.checked_add(pause));
         match pause {
-            Some(pause) => format!("{trace}\nStarts again after {pause:?}"),
+            Some(pause) => connect_api::status::with_restart(&trace, pause),
             None => trace,
         }
     }

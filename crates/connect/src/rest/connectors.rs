@@ -154,6 +154,10 @@ impl Api {
             ("last_progress_ms", json!(self.connect.last_progress_ms(id))),
             ("waits_for", json!(health.awaited(now))),
             (
+                "wait_kind",
+                json!(health.awaited_kind().map(|kind| kind.name())),
+            ),
+            (
                 "warnings",
                 json!(Some(health.warnings()).filter(|warnings| !warnings.is_empty())),
             ),

@@ -1,6 +1,7 @@
 //! Pure: whether a task gets its work done. Its status and its metrics both come from here.
 
 use crate::progress::{Progress, SILENCE_TIMEOUT};
+use connect_api::status::WaitKind;
 use std::time::{Duration, Instant};
 
 /// Attempts that fail for so long are no hiccup.
@@ -24,6 +25,8 @@ pub(crate) struct Health {
     pub(crate) progress: Progress,
     /// What the task waits for, in words.
     pub(crate) waits_for: Option<String>,
+    /// The kind of that wait, if the task has told it.
+    pub(crate) wait_kind: Option<WaitKind>,
     /// How many offsets a sink is behind.
     pub(crate) consumer_lag: Option<u64>,
     /// When a call has last moved records.
@@ -141,6 +144,14 @@ impl Health {
         self.problem(now)
             .or_else(attempt)
             .or_else(|| self.waits_for.clone())
+    }
+
+    /// Returns what the status shows as `wait_kind`.
+    pub(crate) fn awaited_kind(&self) -> Option<WaitKind> {
+        if self.failures.iter().any(Option::is_some) {
+            return Some(WaitKind::Retry);
+        }
+        self.wait_kind.filter(|_| self.waits_for.is_some())
     }
 
     /// `None` if the task is paused or does not run here.

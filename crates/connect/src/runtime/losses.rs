@@ -9,6 +9,7 @@ use crate::{
     record::{Document, SourceOffsets, document},
 };
 use base::ColdSort;
+use connect_api::status::loss_trace;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 const MAX_ATTEMPTS: u32 = 10;
@@ -141,7 +142,8 @@ impl<'a> Losses<'a> {
     fn failure(&self, message: &str) -> Error {
         let message = message.trim_end_matches('.');
         let name = self.connector;
-        Error::new(format!("{message}. The task stays failed until you run `mainstem connect accept-loss {name}`, or set its offsets")).without_restart()
+        let how_to_accept = format!("`mainstem connect accept-loss {name}`, or set its offsets");
+        Error::new(loss_trace(message, &how_to_accept)).without_restart()
     }
 
     fn name(&self) -> String {

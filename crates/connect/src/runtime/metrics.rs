@@ -7,6 +7,7 @@ use crate::{
     catalogue::Kind,
     herder::{Herder, State, TaskId},
 };
+use connect_api::status::WaitKind;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -236,9 +237,15 @@ impl TaskMetrics {
         self.last_progress_ms.set(now_ms());
     }
 
-    /// Notes what the task waits for.
+    /// Notes what the task waits for in the worker's normal work.
     pub(crate) fn waits(&self, what: Option<String>) {
-        self.health().waits_for = what;
+        self.note_wait(what, Some(WaitKind::Normal));
+    }
+
+    pub(crate) fn note_wait(&self, what: Option<String>, kind: Option<WaitKind>) {
+        let mut health = self.health();
+        health.waits_for = what;
+        health.wait_kind = kind;
     }
 
     pub(crate) fn health(&self) -> MutexGuard<'_, Health> {

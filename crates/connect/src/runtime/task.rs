@@ -171,8 +171,8 @@ impl Context {
     }
 
     pub(crate) fn note_poll(&self, task: &dyn SourceTask, error: Option<&Error>) {
-        self.metrics
-            .waits(task.waits_for().map(|what| self.secrets.hide(&what)));
+        let awaited = task.waits_for().map(|what| self.secrets.hide(&what));
+        self.metrics.note_wait(awaited, task.wait_kind());
         self.note_call(Call::Records, task.progress(), error);
     }
 

@@ -12,6 +12,7 @@ use connect_api::{
     connector::{self, Finding, Step},
     progress::Progress,
     record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord},
+    status::WaitKind,
     transactions::ExactlyOnceSupport,
 };
 use schema::data::{Data, Schema, Value};
@@ -191,6 +192,13 @@ impl connector::SourceTask for Task {
     fn is_at_end(&self) -> bool {
         matches!(self.place.state, State::End | State::NoFile)
             || matches!(self.input, Input::Standard)
+    }
+
+    fn wait_kind(&self) -> Option<WaitKind> {
+        Some(match self.place.state {
+            State::NoFile => WaitKind::MissingInput,
+            _ => WaitKind::Normal,
+        })
     }
 
     fn waits_for(&self) -> Option<String> {

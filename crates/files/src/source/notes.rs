@@ -20,7 +20,7 @@ impl Notes {
     pub(super) fn warnings(&self) -> Vec<String> {
         self.0
             .iter()
-            .map(|(text, file)| format!("{text}, most recently in {file}"))
+            .map(|(text, file)| connect_api::status::file_note(text, file))
             .collect()
     }
 }

@@ -3,10 +3,14 @@
 
 /** A request that has failed. Its status is 0 if there was no response. */
 export class Failure extends Error {
-  /** @param {number} status @param {string} message */
-  constructor(status, message) {
+  /** @param {number} status @param {string} message @param {{kind?: string, error_code?: number}} [body] */
+  constructor(status, message, body = {}) {
     super(message);
     this.status = status;
+    /** The console's name for an error to which a page reacts. */
+    this.kind = body.kind;
+    /** The code of an error that comes from Connect, SQL or the registry. */
+    this.errorCode = body.error_code;
   }
 
   /** Whether the same request may succeed later. */
@@ -41,13 +45,13 @@ async function respond(path, options) {
   if (response.ok) return response;
   if (response.status === 401) dispatchEvent(new Event("unauthorized"));
   const text = await response.text().catch(broken);
-  let message = text.slice(0, 500);
+  let body = { message: text.slice(0, 500), kind: undefined };
   try {
-    message = JSON.parse(text).message;
+    body = JSON.parse(text) ?? body;
   } catch {
     // A proxy in between has answered with text.
   }
-  throw new Failure(response.status, message || `The server answered with status ${response.status}.`);
+  throw new Failure(response.status, body.message || `The server answered with status ${response.status}.`, body);
 }
 
 /** @param {Error} error @returns {never} */

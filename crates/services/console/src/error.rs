@@ -14,6 +14,8 @@ pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 pub(crate) struct Error {
     pub(crate) status: StatusCode,
     pub(crate) message: String,
+    /// Set for an error to which a page reacts, so that the page need not read the message.
+    kind: Option<&'static str>,
 }
 
 impl Error {
@@ -21,6 +23,15 @@ impl Error {
         Self {
             status,
             message: message.into(),
+            kind: None,
+        }
+    }
+
+    fn conflict(kind: &'static str, message: String) -> Self {
+        Self {
+            status: StatusCode::CONFLICT,
+            message,
+            kind: Some(kind),
         }
     }
 
@@ -35,7 +46,11 @@ impl Error {
 
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
-        (self.status, Json(json!({ "message": self.message }))).into_response()
+        let mut body = json!({ "message": self.message });
+        if let Some(kind) = self.kind {
+            body["kind"] = kind.into();
+        }
+        (self.status, Json(body)).into_response()
     }
 }
 
@@ -86,6 +101,9 @@ impl From<offset_reset::Error> for Error {
     fn from(error: offset_reset::Error) -> Self {
         match error {
             offset_reset::Error::Client(error) => error.into(),
+            offset_reset::Error::GroupInUse { .. } => {
+                Self::conflict("group_in_use", error.to_string())
+            }
             other => Self::new(StatusCode::CONFLICT, other.to_string()),
         }
     }
@@ -95,6 +113,9 @@ impl From<dead_letters::Error> for Error {
     fn from(error: dead_letters::Error) -> Self {
         match error {
             dead_letters::Error::Client(error) => error.into(),
+            dead_letters::Error::Interrupted { .. } => {
+                Self::conflict("replay_interrupted", error.to_string())
+            }
             other => Self::new(StatusCode::CONFLICT, other.to_string()),
         }
     }

@@ -15,6 +15,7 @@ use crate::{
     runtime::messages::Problem,
 };
 use base::CollectOrdered;
+use connect_api::status::worker_gone_trace;
 use std::time::Instant;
 
 impl Actor {
@@ -204,8 +205,11 @@ impl Actor {
                 match gone {
                     Some(worker) if said.state == State::Running => {
                         let delay = self.config.max_delay;
-                        let trace = format!(
-                            "the worker {worker} is gone; others take over after `scheduled.rebalance.max.delay.ms`, {delay:?}"
+                        let trace = worker_gone_trace(
+                            &format!("the worker {worker}"),
+                            &format!(
+                                "others take over after `scheduled.rebalance.max.delay.ms`, {delay:?}"
+                            ),
                         );
                         Status {
                             state: State::Unassigned,

@@ -15,6 +15,7 @@ use crate::{
     runtime::worker::EndSignal,
 };
 use client::consumer::ConsumedRecord;
+use connect_api::status::worker_gone_trace;
 use tokio::time::timeout;
 
 /// Takes a record of the topic. Returns the connector or task that it has a status of.
@@ -59,14 +60,16 @@ impl Actor {
     /// Marks the tasks that this worker ran before a crash as unassigned, since nobody runs them until the delay for lost
     /// workers ends. With the next generation, they replace the old statuses, but not that of a worker that has taken over.
     pub(super) async fn retract_statuses(&mut self) {
-        const TRACE: &str =
-            "its earlier process is gone; it starts again after `scheduled.rebalance.max.delay.ms`";
+        let trace = worker_gone_trace(
+            "its earlier process",
+            "it starts again after `scheduled.rebalance.max.delay.ms`",
+        );
         let mut records = Vec::new();
         for (id, known) in self.known.all_tasks() {
             if known.state == State::Running && known.worker_id == self.config.worker_id() {
                 let status = WorkerStatus {
                     state: State::Unassigned,
-                    trace: Some(TRACE.to_owned()),
+                    trace: Some(trace.clone()),
                     generation: known.generation.saturating_add(1),
                     ..known.clone()
                 };

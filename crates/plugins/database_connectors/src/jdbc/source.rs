@@ -24,6 +24,7 @@ use connect_api::{
     loss::AcceptedLosses,
     progress::Progress,
     record::{Record, SourceOffsets, SourceRecord},
+    status::WaitKind,
 };
 pub(crate) use connector::SourceConnector;
 use reader::Reader;
@@ -343,6 +344,18 @@ impl SourceTask for Task {
             && self.ready.is_empty()
             && self.failure.is_none()
             && self.readers.iter().all(|reader| reader.is_read)
+    }
+
+    fn wait_kind(&self) -> Option<WaitKind> {
+        let lacks_table =
+            self.settings.awaited.is_some() || self.readers.iter().any(Reader::is_retrying);
+        Some(if self.outage.is_some() {
+            WaitKind::Retry
+        } else if lacks_table {
+            WaitKind::MissingInput
+        } else {
+            WaitKind::Normal
+        })
     }
 
     fn waits_for(&self) -> Option<String> {

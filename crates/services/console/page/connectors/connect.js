@@ -15,11 +15,12 @@ export async function allConnectors(signal) {
   const outages = [];
   const load = async (/** @type {string} */ cluster) => {
     const path = url`connect/${cluster}/connectors?expand=status&expand=info`;
-    const found = await get(path, signal).catch((error) => {
-      // The built-in connectors still run.
-      if (!(error instanceof Failure && error.message.includes("The Java worker"))) throw error;
+    const found = await get(path, signal).catch(async (error) => {
+      if (!(error instanceof Failure && error.errorCode === 503)) throw error;
+      // If only the Java worker is unavailable, the built-in connectors can still be listed.
+      const builtIn = await get(`${path}&java=false`, signal);
       outages.push(error);
-      return get(`${path}&java=false`, signal);
+      return builtIn;
     });
     for (const [name, { status, info }] of Object.entries(found)) {
       if (status) connectors.push({ cluster, name, status, config: info?.config ?? {} });

@@ -1,6 +1,6 @@
 /** The dialog that resets offsets. It previews each new offset, lets people edit it, and commits exactly what it shows. */
 /** @import { Group, NewOffset } from "../types.js" */
-import { explain, send, url } from "../api.js";
+import { Failure, explain, send, url } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { field, fieldRow, input, select, showField } from "../ui/form.js";
@@ -112,8 +112,8 @@ export function resetOffsets({ id, partitions }) {
       });
       if (attempt === latest) preview.replaceChildren(previewTable((planned = offsets), () => (isEdited = true)));
     } catch (error) {
-      const advice =
-        /is in use/.test(explain(error)) && " Stop its consumers first, or they would overwrite the new offsets.";
+      const isInUse = error instanceof Failure && error.kind === "group_in_use";
+      const advice = isInUse && " Stop its consumers first, or they would overwrite the new offsets.";
       if (attempt === latest) fill(preview, callout("bad", withCode(explain(error)), advice));
     }
   };

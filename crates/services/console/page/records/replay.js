@@ -38,7 +38,7 @@ function rehearsal(queue, option, selection) {
       isDryRun,
       sendsInDoubt: doubt.value ? doubt.value === "true" : null,
     }).catch((error) => {
-      if (/interrupted/.test(explain(error))) showField(doubt, true);
+      if (error.kind === "replay_interrupted") showField(doubt, true);
       throw error;
     });
   const rehearse = async () => {

@@ -156,10 +156,14 @@ impl Endpoint for CallerEndpoint {
                 .upstream
                 .reading_request(&self.caller, method, path)
                 .await;
-            request.map_err(|Error { status, message }| match status {
-                StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CheckError::Denied(message),
-                _ => CheckError::Unreachable(message),
-            })
+            request.map_err(
+                |Error {
+                     status, message, ..
+                 }| match status {
+                    StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CheckError::Denied(message),
+                    _ => CheckError::Unreachable(message),
+                },
+            )
         })
     }
 }

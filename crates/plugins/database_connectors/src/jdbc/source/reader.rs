@@ -173,6 +173,11 @@ impl Reader {
             .map(|offset| (Arc::clone(&self.partition), offset))
     }
 
+    /// Whether the last attempt to read the table has failed.
+    pub(super) fn is_retrying(&self) -> bool {
+        self.retry.is_some()
+    }
+
     pub(super) fn waits_for(&self) -> impl Iterator<Item = String> {
         let retry = self
             .retry
