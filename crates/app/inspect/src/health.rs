@@ -1,9 +1,10 @@
 //! The health of all parts of a platform, in one model that every view shows.
 //!
-//! A [`Monitor`] runs its checks side by side, and keeps the latest result of each. So a server that does not respond delays
-//! no other finding. A [`Report`] is what is known at one moment.
+//! A [`Monitor`] runs its checks side by side, and keeps the latest result of each. So a server
+//! that does not respond delays no other finding. A [`Report`] is what is known at one moment.
 //!
-//! Invariant: a part is healthy only if all its checks have a current result. Otherwise it is unknown, and a finding says why.
+//! Invariant: a part is healthy only if all its checks have a current result. Otherwise it is
+//! unknown, and a finding says why.
 //!
 //! Not here: a loop. Checks run only when a view asks for them, and with the rights of its user.
 mod bundle;
@@ -17,6 +18,7 @@ mod registry;
 mod report;
 mod results;
 mod server;
+mod server_checks;
 #[cfg(test)]
 mod tests;
 

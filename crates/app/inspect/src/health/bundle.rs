@@ -1,8 +1,10 @@
 //! Collects what somebody needs to help from afar.
 //!
-//! A secret can be in any setting of a connector, in a statement, or in the text of an error. So the bundle takes from the
-//! servers only fields that are known to be harmless. It has no records.
-use super::{CheckError, Part, Platform, Report, Server, connectors::tasks, server::json_of};
+//! A secret can be in any setting of a connector, in a statement, or in the text of an error. So
+//! the bundle takes from the servers only fields that are known to be harmless. It has no records.
+use super::{
+    CheckError, Part, Platform, Problem, Report, Server, connectors::tasks, server::json_of,
+};
 use crate::{all_brokers, top::Sample};
 use base::NodeId;
 use client::{
@@ -31,22 +33,29 @@ const CONNECTOR_SETTINGS: [&str; 14] = [
     "errors.tolerance",
     "errors.deadletterqueue.topic.name",
 ];
+/// The fields of queries whose values are kept.
+const QUERY_FIELDS: [&str; 6] = [
+    "id",
+    "state",
+    "statusCount",
+    "sinkKafkaTopics",
+    "recordErrors",
+    "watermarkHeldBy",
+];
 
 type Section = Result<Value, CheckError>;
 
-/// Returns the report with versions, settings, replicas, lags, statuses and metrics. A section that cannot be fetched says so.
+/// Returns the report with versions, settings, replicas, lags, statuses and metrics. A section that
+/// cannot be fetched says so.
 pub async fn bundle(platform: &Platform, report: &Report) -> Value {
-    let findings = report.findings.iter().map(|problem| {
-        let is_of_cluster = matches!(problem.part, Part::Brokers | Part::Groups);
-        let what = if is_of_cluster { problem.finding.what.clone() } else { problem.cause() };
-        json!({ "severity": problem.finding.severity, "subject": problem.finding.subject, "what": what })
-    });
+    let findings = report.findings.iter().map(finding);
     let mut bundle = json!({
         "version": env!("CARGO_PKG_VERSION"),
         "time": jiff::Timestamp::now().to_string(),
         "health": report.parts,
         "findings": findings.collect::<Value>(),
     });
+
     bundle["cluster"] = section(Box::pin(layout(&platform.cluster))).await;
     bundle["disks"] = section(Box::pin(disks(&platform.cluster))).await;
     bundle["settings"] = section(Box::pin(settings(&platform.cluster))).await;
@@ -61,6 +70,20 @@ pub async fn bundle(platform: &Platform, report: &Report) -> Value {
     bundle
 }
 
+fn finding(problem: &Problem) -> Value {
+    // The findings of the other parts quote errors, which can have records or secrets in them.
+    let what = match problem.part {
+        Part::Brokers | Part::Groups => problem.finding.what.clone(),
+        _ => problem.cause(),
+    };
+    json!({
+        "severity": problem.finding.severity,
+        "subject": problem.finding.subject,
+        "what": what,
+    })
+}
+
+/// Waits for a section, or returns why it is missing, without the text of the error.
 async fn section(fetch: Pin<Box<dyn Future<Output = Section> + Send + '_>>) -> Value {
     let reason = match tokio::time::timeout(SECTION_TIMEOUT, fetch).await {
         Ok(Ok(section)) => return section,
@@ -82,13 +105,17 @@ async fn layout(cluster: &Cluster) -> Section {
         .await
         .ok()
         .map(|features| features.finalized);
+
     let ids = |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| node.0));
     let topics = topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|it| {
-            let leader = it.leader.map(|id| id.0);
-            let replicas = ids(&it.replicas);
-            let isr = ids(&it.isr);
-            json!({ "partition": it.index, "leader": leader, "epoch": it.leader_epoch, "replicas": replicas, "isr": isr })
+        let partitions = topic.partitions.iter().map(|partition| {
+            json!({
+                "partition": partition.index,
+                "leader": partition.leader.map(|id| id.0),
+                "epoch": partition.leader_epoch,
+                "replicas": ids(&partition.replicas),
+                "isr": ids(&partition.isr),
+            })
         });
         (topic.name.to_string(), Value::from_iter(partitions))
     });
@@ -114,9 +141,12 @@ async fn disks(cluster: &Cluster) -> Section {
         match dirs {
             Err(error) => disks.push(json!({ "broker": broker.0, "missing": error.to_string() })),
             Ok(dirs) => disks.extend(dirs.iter().map(|dir| {
-                let total = dir.total.map(|it| it.0);
-                let free = dir.usable.map(|it| it.0);
-                json!({ "broker": broker.0, "path": dir.path, "total_bytes": total, "free_bytes": free })
+                json!({
+                    "broker": broker.0,
+                    "path": dir.path,
+                    "total_bytes": dir.total.map(|bytes| bytes.0),
+                    "free_bytes": dir.usable.map(|bytes| bytes.0),
+                })
             })),
         }
     }
@@ -129,9 +159,12 @@ async fn quorum(cluster: &Cluster) -> Section {
         .voters
         .iter()
         .map(|it| json!({ "id": it.id.0, "log_end_offset": it.log_end_offset }));
-    Ok(
-        json!({ "leader": quorum.leader.map(|id| id.0), "epoch": quorum.leader_epoch, "voters": Value::from_iter(voters) }),
-    )
+
+    Ok(json!({
+        "leader": quorum.leader.map(|id| id.0),
+        "epoch": quorum.leader_epoch,
+        "voters": Value::from_iter(voters),
+    }))
 }
 
 /// Returns the settings of brokers and topics that do not have their default.
@@ -193,59 +226,58 @@ pub(super) fn is_harmless(key: &str, value: &str) -> bool {
 
 async fn groups(cluster: &Cluster) -> Section {
     let groups = Sample::fetch(cluster).await?.groups.into_iter();
-    Ok(groups
-        .map(|it| json!({ "id": it.name, "state": it.state.map(|state| state.word()), "lag": it.lag }))
-        .collect())
+    let groups = groups.map(|group| {
+        json!({
+            "id": group.name,
+            "state": group.state.map(|state| state.word()),
+            "lag": group.lag,
+        })
+    });
+    Ok(groups.collect())
 }
 
+/// Returns the connectors or queries of a server, and its metrics if it has any.
 async fn server_state(platform: &Platform, server: &Server) -> Section {
     let mut state = json!({});
+    if platform.is_dormant(server).await? {
+        return Ok(state);
+    }
+
     match server.part {
-        _ if platform.is_dormant(server).await? => return Ok(state),
         Part::Connectors => {
-            let mut listed = server.get("/connectors?expand=status&expand=info").await?;
-            if listed.status.is_server_error() {
-                listed = server
-                    .get("/connectors?expand=status&expand=info&java=false")
-                    .await?;
-            }
-            let listed = json_of(&listed)?;
-            for (name, expanded) in listed.as_object().into_iter().flatten() {
+            let connectors = expanded_connectors(server).await?;
+            for (name, expanded) in connectors.as_object().into_iter().flatten() {
                 state["connectors"][name] = connector(expanded);
             }
         }
         Part::Queries => {
-            let kept = [
-                "id",
-                "state",
-                "statusCount",
-                "sinkKafkaTopics",
-                "recordErrors",
-                "watermarkHeldBy",
-            ];
-            state["queries"] = server
-                .queries()
-                .await?
+            let queries = server.queries().await?;
+            state["queries"] = queries
                 .iter()
-                .map(|query| masked(query, &kept))
+                .map(|query| masked(query, &QUERY_FIELDS))
                 .collect();
         }
         _ => {}
     }
 
-    if let Some(metrics) = server
-        .get("/metrics")
-        .await
-        .ok()
-        .filter(|response| response.status.is_success())
+    if let Ok(metrics) = server.get("/metrics").await
+        && metrics.status.is_success()
     {
-        state["metrics"] = metrics
-            .text()
-            .lines()
-            .filter(|line| !line.starts_with('#'))
-            .collect();
+        let is_sample = |line: &&str| !line.starts_with('#');
+        state["metrics"] = metrics.text().lines().filter(is_sample).collect();
     }
     Ok(state)
+}
+
+/// Lists the connectors with status and settings, without those of a Java worker that is down.
+async fn expanded_connectors(server: &Server) -> Section {
+    const PATH: &str = "/connectors?expand=status&expand=info";
+
+    let mut response = server.get(PATH).await?;
+    if response.status.is_server_error() {
+        response = server.get(&format!("{PATH}&java=false")).await?;
+    }
+    json_of(&response)
 }
 
 pub(super) fn connector(expanded: &Value) -> Value {

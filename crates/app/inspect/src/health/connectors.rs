@@ -1,52 +1,58 @@
 //! Pure: turns the status of a connector, as Connect's REST API has it, into findings.
-use super::{Part, Problem, ServerGroup, report::severity_of_skips};
-use crate::doctor::Severity::{self, Broken, Note, Warning};
+use super::{
+    Part, Problem, ServerGroup,
+    report::{REPAIR_AWAITED, severity_of_skips},
+};
+use crate::doctor::{
+    Diagnosis,
+    Severity::{Broken, Note, Warning},
+};
+use connect_api::status::{Trace, WaitKind, is_file_note};
 use serde_json::Value;
+use std::iter;
 use terminal::{counted, word};
 
-/// What follows the description of a loss in a trace.
-pub(super) const LOSS_ADVICE: &str = ". The task stays failed until you run";
+const START_WORKER: &str = "start the worker if it is down; either way, the task starts again after \
+     `scheduled.rebalance.max.delay.ms`";
 
-/// Returns one word for a connector and its tasks. Connect calls it `RUNNING` even if all its tasks have failed.
+/// Returns one word for a connector and its tasks. Connect calls it `RUNNING` even if all its tasks
+/// have failed.
 pub fn connector_state<'a>(own: &'a str, tasks: &[Value]) -> &'a str {
-    let has = |field: &str, value: &str| tasks.iter().any(|task| task[field] == value);
+    let any_task_has = |field: &str, value: &str| tasks.iter().any(|task| task[field] == value);
+    let is_retrying = |task| wait_kind(task) == Some(WaitKind::Retry);
+
     match own {
-        _ if has("state", "FAILED") => "FAILED",
-        "RUNNING" if has("health", "unhealthy") => "UNHEALTHY",
+        _ if any_task_has("state", "FAILED") => "FAILED",
+        "RUNNING" if any_task_has("health", "unhealthy") => "UNHEALTHY",
         "RUNNING" if tasks.iter().any(is_retrying) => "RETRYING",
-        "RUNNING" if has("state", "UNASSIGNED") => "UNASSIGNED",
+        "RUNNING" if any_task_has("state", "UNASSIGNED") => "UNASSIGNED",
         own => own,
     }
 }
 
-/// Returns the messages of a trace without Java's stack frames: that of the error, those of its causes, and when the next start is.
+/// Returns the messages of a trace without Java's stack frames: that of the error, those of its
+/// causes, and when the next start is.
 pub fn trace_summary(trace: &str) -> String {
-    let causes = trace
-        .lines()
-        .skip(1)
-        .filter_map(|line| line.trim_start().strip_prefix("Caused by: "));
-    let reason = trace
-        .lines()
-        .take(1)
-        .chain(causes)
-        .collect::<Vec<_>>()
-        .join(": ");
+    let (error, restart) = Trace(trace).split_restart();
 
-    match trace
-        .lines()
-        .skip(1)
-        .find_map(|line| line.strip_prefix("Starts again "))
-    {
+    let mut lines = error.lines();
+    let mut messages = Vec::from_iter(lines.next());
+    messages.extend(lines.filter_map(|line| line.trim_start().strip_prefix("Caused by: ")));
+    let reason = messages.join(": ");
+
+    match restart {
         Some(when) => format!("{reason}; starts again {when}"),
         None => reason,
     }
 }
 
+/// Returns the statuses of a connector's tasks.
 pub(super) fn tasks(status: &Value) -> &[Value] {
-    status["tasks"].as_array().map_or(&[], Vec::as_slice)
+    elements(&status["tasks"])
 }
 
-/// Whether the status is second-hand. The task's own worker publishes its problems, but not its own death.
+/// Whether the task runs on another worker than the one that was asked. That worker publishes the
+/// task's failures, but it cannot publish its own death.
 pub(super) fn runs_elsewhere(task: &Value) -> bool {
     task["state"] == "RUNNING"
         && task["health"] == "unknown"
@@ -54,164 +60,180 @@ pub(super) fn runs_elsewhere(task: &Value) -> bool {
         && task["runtime"] != "java"
 }
 
-fn is_retrying(task: &Value) -> bool {
-    task["waits_for"].as_str().is_some_and(|what| {
-        what.starts_with("another attempt") || what.starts_with("the database: ")
-    })
-}
-
-fn lacks_input(task: &Value) -> bool {
-    task["waits_for"]
-        .as_str()
-        .is_some_and(|what| what.contains(" cannot be ") || what.ends_with(" does not exist"))
-}
-
-/// Returns the warnings of a task. Those about the past, and remarks on how files were read, need no attention.
-fn warnings(task: &Value) -> impl Iterator<Item = (Severity, &str)> {
-    let texts = task["warnings"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
-    texts.enumerate().map(move |(index, text)| {
-        let is_past = task["past_warnings"]
-            .as_array()
-            .is_some_and(|past| past.contains(&Value::from(index)));
-        (
-            if is_past || text.contains(", most recently in ") {
-                Note
-            } else {
-                Warning
-            },
-            text,
-        )
-    })
-}
-
+/// Returns the problems of one connector. `groups` tells which workers are still alive.
 pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> Vec<Problem> {
     let name = status["name"].as_str().unwrap_or_default();
-    let subject = format!("connector `{name}`");
-    let name = word(name);
-    let tasks = tasks(status);
+    let quoted_name = word(name);
+
+    // The connector's own status has the same fields as that of a task.
+    let mut diagnoses = Vec::new();
+    for task in iter::once(&status["connector"]).chain(tasks(status)) {
+        diagnoses.extend(fault(task, &quoted_name, groups));
+        diagnoses.extend(warnings(task));
+    }
+    diagnoses.extend(inactivity(status, &quoted_name));
+    diagnoses.extend(skipped_records(tasks(status), now_ms));
+
+    // The tasks of a connector often have the same problem, which is shown once.
     let mut problems: Vec<Problem> = Vec::new();
-    let mut add = |severity, what: &str, next_step: &str| {
-        // The tasks of a connector often have the same problem.
-        if !problems.iter().any(|known| known.finding.what == what) {
-            problems.push(Problem::new(
-                Part::Connectors,
-                severity,
-                &subject,
-                what,
-                next_step,
-            ));
-        }
-    };
-
-    for task in [&status["connector"]].into_iter().chain(tasks) {
-        if let Some((severity, what, next_step)) = fault(task, &name, groups) {
-            add(severity, &what, &next_step);
-        }
-        for (severity, warning) in warnings(task) {
-            add(
-                severity,
-                &format!("warns: {warning}"),
-                "check whether its data is what you expect",
-            );
-        }
-    }
-
-    match status["connector"]["state"].as_str() {
-        Some(state @ ("PAUSED" | "STOPPED")) => {
-            add(
-                Note,
-                &format!("is {}", state.to_lowercase()),
-                &format!("to go on, run `mainstem connect resume {name}`"),
-            );
-        }
-        Some("RUNNING") if tasks.is_empty() => {
-            add(
-                Warning,
-                "has no tasks",
-                "check that its settings select a table, a topic or a file",
-            );
-        }
-        _ => {}
-    }
-
-    let numbers = |key: &'static str| {
-        tasks
+    for diagnosis in diagnoses {
+        let finding = diagnosis.about(format!("connector `{name}`"));
+        if !problems
             .iter()
-            .filter_map(move |task| task["progress"][key].as_i64())
-    };
-    if let skipped @ 1.. = numbers("dropped_records").fold(0, i64::saturating_add) {
-        add(
-            severity_of_skips(numbers("last_error_ms").max(), now_ms),
-            &format!(
-                "has skipped records: {}",
-                counted(skipped.unsigned_abs(), "record")
-            ),
-            "see why in its dead letter queue or in the worker's log; `mainstem connect dlq replay QUEUE` sends each dead letter once more",
-        );
+            .any(|known| known.finding.what == finding.what)
+        {
+            problems.push(Problem::of(Part::Connectors, finding));
+        }
     }
     problems
 }
 
-/// Returns what keeps a connector or a task from working, and the next step.
-fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, String, String)> {
-    let trace = task["trace"].as_str();
+/// Returns what keeps a task from working. `name` is the connector's, quoted for a shell.
+fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> {
+    let trace = Trace(task["trace"].as_str().unwrap_or_default());
     let worker = task["worker_id"].as_str().unwrap_or_default();
-    let awaited = || Some(format!("waits for {}", task["waits_for"].as_str()?));
-    let reason = trace
-        .map(trace_summary)
-        .or_else(awaited)
-        .unwrap_or_else(|| "its worker's log says why".to_owned());
-    let repair = || "repair what it waits for; it then goes on by itself".to_owned();
-    let start = || {
-        "start the worker if it is down; either way, the task starts again after `scheduled.rebalance.max.delay.ms`"
-            .to_owned()
-    };
-    let workers = || groups.iter().filter(|group| group.part == Part::Connectors);
-    let has_left = workers().next().is_some()
-        && !workers().any(|it| it.urls.is_empty() || it.has_worker(worker));
+    let is_unhealthy = task["health"] == "unhealthy";
+    let reason = reason(task);
+
     Some(match task["state"].as_str()? {
-        "FAILED" => match trace.and_then(|trace| trace.split_once(LOSS_ADVICE)) {
-            Some((loss, _)) => (
+        "FAILED" => match trace.loss() {
+            Some(loss) => Diagnosis::new(
                 Broken,
                 format!("has stopped at a loss of data: {}", trace_summary(loss)),
                 format!("to go on without that data, run `mainstem connect accept-loss {name}`"),
             ),
-            None => (
+            None => Diagnosis::new(
                 Broken,
                 format!("has failed: {reason}"),
                 format!("remove the cause, then run `mainstem connect restart --failed {name}`"),
             ),
         },
-        "UNASSIGNED" if trace.is_some_and(|trace| trace.contains(" is gone; ")) => {
-            (Broken, format!("has lost its worker: {worker}"), start())
-        }
-        "UNASSIGNED" => (Warning, "waits for a worker".to_owned(), start()),
-        "RESTARTING" => (
+        "UNASSIGNED" if trace.is_worker_gone() => lost_worker(worker),
+        "UNASSIGNED" => Diagnosis::new(Warning, "waits for a worker", START_WORKER),
+        "RESTARTING" => Diagnosis::new(
             Warning,
-            "is restarting".to_owned(),
-            "if this lasts, see the worker's log".to_owned(),
+            "is restarting",
+            "if this lasts, see the worker's log",
         ),
-        "PAUSED" if task["runtime"] == "java" && task["health"] == "unhealthy" => (
+        // A connector on the Java worker is paused when its owner loses a right.
+        "PAUSED" if task["runtime"] == "java" && is_unhealthy => Diagnosis::new(
             Broken,
             format!("may not run: {reason}"),
             format!("grant the right or hand it over, then run `mainstem connect resume {name}`"),
         ),
-        _ if task["health"] == "unhealthy" => {
-            (Broken, format!("gets no work done: {reason}"), repair())
-        }
-        _ if is_retrying(task) => (Warning, format!("is retrying: {reason}"), repair()),
-        _ if lacks_input(task) => (
-            Warning,
-            format!("cannot read all of its input: {reason}"),
-            repair(),
+        _ if is_unhealthy => Diagnosis::new(
+            Broken,
+            format!("gets no work done: {reason}"),
+            REPAIR_AWAITED,
         ),
-        _ if runs_elsewhere(task) && has_left => {
-            (Broken, format!("has lost its worker: {worker}"), start())
-        }
-        _ => return None,
+        _ => match wait_kind(task) {
+            Some(WaitKind::Retry) => {
+                Diagnosis::new(Warning, format!("is retrying: {reason}"), REPAIR_AWAITED)
+            }
+            Some(WaitKind::MissingInput) => Diagnosis::new(
+                Warning,
+                format!("cannot read all of its input: {reason}"),
+                REPAIR_AWAITED,
+            ),
+            _ if runs_elsewhere(task) && has_left(worker, groups) => lost_worker(worker),
+            _ => return None,
+        },
     })
+}
+
+/// Returns the best explanation that a task's status has for a fault.
+fn reason(task: &Value) -> String {
+    if let Some(trace) = task["trace"].as_str() {
+        return trace_summary(trace);
+    }
+    match task["waits_for"].as_str() {
+        Some(awaited) => format!("waits for {awaited}"),
+        None => "its worker's log says why".to_owned(),
+    }
+}
+
+fn wait_kind(task: &Value) -> Option<WaitKind> {
+    let awaited = task["waits_for"].as_str()?;
+    let stated = task["wait_kind"].as_str().and_then(WaitKind::parse);
+    Some(stated.unwrap_or_else(|| WaitKind::from_legacy_text(awaited)))
+}
+
+/// Whether a worker is certainly in no group of workers. That is not known while a group
+/// rebalances, because it then shows no addresses.
+fn has_left(worker: &str, groups: &[ServerGroup]) -> bool {
+    let mut of_workers = groups
+        .iter()
+        .filter(|group| group.part == Part::Connectors)
+        .peekable();
+
+    of_workers.peek().is_some()
+        && of_workers.all(|group| !group.urls.is_empty() && !group.has_worker(worker))
+}
+
+fn lost_worker(worker: &str) -> Diagnosis {
+    Diagnosis::new(
+        Broken,
+        format!("has lost its worker: {worker}"),
+        START_WORKER,
+    )
+}
+
+/// Returns the warnings of a task. Those about the past, and remarks on how files were read, need
+/// no attention.
+fn warnings(task: &Value) -> impl Iterator<Item = Diagnosis> {
+    let texts = elements(&task["warnings"]).iter().filter_map(Value::as_str);
+    let past_indexes = elements(&task["past_warnings"]);
+
+    texts.enumerate().map(move |(index, text)| {
+        let is_note = past_indexes.contains(&Value::from(index)) || is_file_note(text);
+        let severity = if is_note { Note } else { Warning };
+        Diagnosis::new(
+            severity,
+            format!("warns: {text}"),
+            "check whether its data is what you expect",
+        )
+    })
+}
+
+/// Reports a connector that moves no records although nothing has failed.
+fn inactivity(status: &Value, name: &str) -> Option<Diagnosis> {
+    match status["connector"]["state"].as_str()? {
+        state @ ("PAUSED" | "STOPPED") => Some(Diagnosis::new(
+            Note,
+            format!("is {}", state.to_lowercase()),
+            format!("to go on, run `mainstem connect resume {name}`"),
+        )),
+        "RUNNING" if tasks(status).is_empty() => Some(Diagnosis::new(
+            Warning,
+            "has no tasks",
+            "check that its settings select a table, a topic or a file",
+        )),
+        _ => None,
+    }
+}
+
+fn skipped_records(tasks: &[Value], now_ms: i64) -> Option<Diagnosis> {
+    let of_each_task = |key: &'static str| {
+        tasks
+            .iter()
+            .filter_map(move |task| task["progress"][key].as_i64())
+    };
+
+    let skipped = of_each_task("dropped_records").fold(0, i64::saturating_add);
+    if skipped <= 0 {
+        return None;
+    }
+
+    let records = counted(skipped.unsigned_abs(), "record");
+    Some(Diagnosis::new(
+        severity_of_skips(of_each_task("last_error_ms").max(), now_ms),
+        format!("has skipped records: {records}"),
+        "see why in its dead letter queue or in the worker's log; `mainstem connect dlq replay \
+         QUEUE` sends each dead letter once more",
+    ))
+}
+
+/// Returns the elements of an array. A status leaves out an empty one.
+fn elements(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
 }

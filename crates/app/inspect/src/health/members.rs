@@ -1,4 +1,5 @@
-//! Finds servers through their groups. Connect workers and registries name their addresses when they join.
+//! Finds servers through their groups. Connect workers and registries name their addresses when
+//! they join.
 use super::Part;
 use client::{
     Admin, Cluster, Error,
@@ -18,47 +19,58 @@ pub struct ServerGroup {
     pub id: String,
     /// What its members are.
     pub part: Part,
-    /// Empty during a rebalance. Whoever may join a group can name any address, so it must get no credentials.
+    /// Empty during a rebalance. Whoever may join a group can name any address, so it must get no
+    /// credentials.
     pub urls: Vec<String>,
 }
 
 impl ServerGroup {
     /// Returns the address in the metadata of a member.
     pub fn url_of(part: Part, metadata: &[u8]) -> Option<String> {
-        if part != Part::Registry {
-            let [_, _, high, low, rest @ ..] = metadata else {
-                return None;
-            };
-            return String::from_utf8(
-                rest.get(..usize::from(u16::from_be_bytes([*high, *low])))?
-                    .to_vec(),
-            )
-            .ok();
+        match part {
+            Part::Registry => registry_url(metadata),
+            _ => worker_url(metadata),
         }
-
-        let member: Value = serde_json::from_slice(metadata).ok()?;
-        let host = member["host"].as_str()?;
-        let port = member["port"].as_u64()?;
-        let host = if host.contains(':') && !host.starts_with('[') {
-            format!("[{host}]")
-        } else {
-            host.to_owned()
-        };
-        let url = format!(
-            "{}://{host}:{port}",
-            member["scheme"].as_str().unwrap_or("http")
-        );
-        Some(transport::http::Url::parse(&url).ok()?.to_string())
     }
 
     /// Whether a member has this `HOST:PORT`.
     pub(super) fn has_worker(&self, worker_id: &str) -> bool {
         self.urls
             .iter()
-            .any(|url| url.split('/').nth(2) == Some(worker_id))
+            .any(|url| authority(url) == Some(worker_id))
     }
 }
 
+/// Returns the `HOST:PORT` of `SCHEME://HOST:PORT/PATH`, which is the id of a worker.
+pub(super) fn authority(url: &str) -> Option<&str> {
+    url.split('/').nth(2)
+}
+
+/// Reads the start of a worker's metadata: a version, and the URL as a string with its length.
+fn worker_url(metadata: &[u8]) -> Option<String> {
+    let (_version, rest) = metadata.split_first_chunk::<2>()?;
+    let (length, rest) = rest.split_first_chunk::<2>()?;
+    let url = rest.get(..usize::from(u16::from_be_bytes(*length)))?;
+    String::from_utf8(url.to_vec()).ok()
+}
+
+/// Reads the metadata of a registry, which is JSON.
+fn registry_url(metadata: &[u8]) -> Option<String> {
+    let member: Value = serde_json::from_slice(metadata).ok()?;
+    let scheme = member["scheme"].as_str().unwrap_or("http");
+    let host = member["host"].as_str()?;
+    let port = member["port"].as_u64()?;
+
+    let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
+    let url = if is_bare_ipv6 {
+        format!("{scheme}://[{host}]:{port}")
+    } else {
+        format!("{scheme}://{host}:{port}")
+    };
+    Some(transport::http::Url::parse(&url).ok()?.to_string())
+}
+
+/// Returns which servers a group consists of, or `None` for a group of consumers.
 pub(super) fn part_of(group: &GroupListing) -> Option<Part> {
     match group.protocol_type.as_str() {
         "connect" if group.group_id.ends_with(MIRROR_SUFFIX) => Some(Part::Mirrors),
@@ -68,7 +80,8 @@ pub(super) fn part_of(group: &GroupListing) -> Option<Part> {
     }
 }
 
-/// Returns the groups of Connect workers, mirrors and registries. Fails if a broker does not list its groups.
+/// Returns the groups of Connect workers, mirrors and registries. Fails if a broker does not list
+/// its groups.
 pub async fn server_groups(cluster: &Cluster) -> Result<Vec<ServerGroup>, Error> {
     let admin = Admin::new(cluster);
     let listed = admin.list_groups(&GroupFilter::default()).await?;

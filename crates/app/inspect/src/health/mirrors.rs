@@ -1,36 +1,54 @@
-//! Checks the mirrors that write to a cluster. They have no REST API, so their status topics are read.
+//! Checks the mirrors that write to a cluster. They have no REST API, so their status topics are
+//! read.
 use super::{
-    CheckError, Part, Problem, ServerGroup, connectors::LOSS_ADVICE, members::MIRROR_SUFFIX,
+    CheckError, Part, Problem, ServerGroup, members::MIRROR_SUFFIX, report::REPAIR_AWAITED,
     results::Outcome, server_groups, trace_summary,
 };
-use crate::doctor::Severity::{Broken, Warning};
+use crate::doctor::{
+    Diagnosis,
+    Severity::{Broken, Warning},
+};
 use client::{
     Cluster, Consumer, Error, Topic, TopicPartition,
     consumer::{self, End, OnOutOfRange, Start},
 };
+use connect_api::status::Trace;
 use serde_json::Value;
 use std::{collections::BTreeMap, time::Duration};
 
+/// Checks each mirror that has a status topic. Without any, the platform lacks this part.
 pub(super) async fn check(cluster: &Cluster) -> Outcome {
-    let mut problems: Option<Vec<Problem>> = None;
+    let mut has_mirror = false;
+    let mut problems = Vec::new();
+
     for topic in cluster.all_topics().await? {
-        let source = topic
-            .name
-            .strip_prefix("mm2-status.")
-            .and_then(|rest| rest.strip_suffix(".internal"));
-        let Some(source) = source else { continue };
-        let found = async {
-            Ok(problem(
-                source,
-                &Box::pin(statuses(cluster, &topic)).await?,
-                &server_groups(cluster).await?,
-            ))
+        let Some(source) = source_of(&topic.name) else {
+            continue;
         };
-        let unknown = |error: CheckError| Some(error.problem(Part::Mirrors, &subject(source)));
-        let found = found.await.unwrap_or_else(unknown);
-        problems.get_or_insert_default().extend(found);
+        has_mirror = true;
+
+        // A mirror that cannot be checked must not hide the others.
+        match check_mirror(cluster, source, &topic).await {
+            Ok(problem) => problems.extend(problem),
+            Err(error) => problems.push(error.problem(Part::Mirrors, &subject(source))),
+        }
     }
-    Ok(problems.map(Into::into))
+    Ok(has_mirror.then(|| problems.into()))
+}
+
+/// Returns the alias of the source cluster, if this is the status topic of a mirror.
+fn source_of(topic: &str) -> Option<&str> {
+    topic.strip_prefix("mm2-status.")?.strip_suffix(".internal")
+}
+
+async fn check_mirror(
+    cluster: &Cluster,
+    source: &str,
+    topic: &Topic,
+) -> Result<Option<Problem>, CheckError> {
+    let statuses = Box::pin(statuses(cluster, topic)).await?;
+    let groups = server_groups(cluster).await?;
+    Ok(problem(source, &statuses, &groups))
 }
 
 /// Returns the latest status of each connector and task.
@@ -72,62 +90,66 @@ fn subject(source: &str) -> String {
     format!("mirror from `{source}`")
 }
 
+/// Returns the most serious problem of the mirror from `source`.
 pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) -> Option<Problem> {
-    let problem = |severity, what: &str, next_step: &str| {
-        Some(Problem::new(
-            Part::Mirrors,
-            severity,
-            &subject(source),
-            what,
-            next_step,
-        ))
+    let diagnosis = if let Some(trace) = first_trace(statuses, "FAILED") {
+        failure(trace)
+    } else if !has_process(source, statuses, groups) {
+        absence(source, statuses)
+    } else {
+        // A running task publishes a trace only while it is stuck.
+        let reason = trace_summary(first_trace(statuses, "RUNNING")?);
+        Diagnosis::new(
+            Broken,
+            format!("gets no work done: {reason}"),
+            REPAIR_AWAITED,
+        )
     };
+    Some(Problem::of(Part::Mirrors, diagnosis.about(subject(source))))
+}
 
-    let in_state = |state: &'static str| {
-        statuses
+fn first_trace<'a>(statuses: &'a [Value], state: &str) -> Option<&'a str> {
+    statuses
+        .iter()
+        .filter(|status| status["state"] == state)
+        .find_map(|status| status["trace"].as_str())
+}
+
+/// Whether the mirror's group has a member. A group without the default name is known by its
+/// workers.
+fn has_process(source: &str, statuses: &[Value], groups: &[ServerGroup]) -> bool {
+    groups.iter().any(|group| {
+        let mut workers = statuses
             .iter()
-            .filter(move |status| status["state"] == state)
-    };
-    if let Some(trace) = in_state("FAILED").find_map(|status| status["trace"].as_str()) {
-        return match trace.split_once(LOSS_ADVICE) {
-            Some((loss, _)) => problem(
-                Broken,
-                &format!("has stopped at a loss of data: {}", trace_summary(loss)),
-                "to go on without that data, start it with `--accept-loss`",
-            ),
-            None => problem(
-                Broken,
-                &format!("has failed: {}", trace_summary(trace)),
-                "remove the cause, and start it again",
-            ),
-        };
-    }
-
-    let is_own = |group: &ServerGroup| {
+            .filter_map(|status| status["worker_id"].as_str());
         group.id.strip_suffix(MIRROR_SUFFIX) == Some(source)
-            || statuses
-                .iter()
-                .filter_map(|status| status["worker_id"].as_str())
-                .any(|id| group.has_worker(id))
-    };
+            || workers.any(|worker| group.has_worker(worker))
+    })
+}
 
-    if !groups.iter().any(is_own) {
-        // A mirror that is stopped in order gives up its tasks.
-        let severity = if in_state("RUNNING").next().is_some() {
-            Broken
-        } else {
-            Warning
-        };
-        let next_step = format!(
-            "start it again; after a cutover, `mainstem topic delete mm2-status.{source}.internal --yes` ends this finding and keeps its offsets"
-        );
-        return problem(severity, "does not run", &next_step);
+fn failure(trace: &str) -> Diagnosis {
+    match Trace(trace).loss() {
+        Some(loss) => Diagnosis::new(
+            Broken,
+            format!("has stopped at a loss of data: {}", trace_summary(loss)),
+            "to go on without that data, start it with `--accept-loss`",
+        ),
+        None => Diagnosis::new(
+            Broken,
+            format!("has failed: {}", trace_summary(trace)),
+            "remove the cause, and start it again",
+        ),
     }
+}
 
-    let trace = in_state("RUNNING").find_map(|status| status["trace"].as_str())?;
-    problem(
-        Broken,
-        &format!("gets no work done: {}", trace_summary(trace)),
-        "repair what it waits for; it then goes on by itself",
-    )
+fn absence(source: &str, statuses: &[Value]) -> Diagnosis {
+    // A mirror that is stopped in order gives up its tasks.
+    let has_crashed = statuses.iter().any(|status| status["state"] == "RUNNING");
+    let severity = if has_crashed { Broken } else { Warning };
+
+    let next_step = format!(
+        "start it again; after a cutover, `mainstem topic delete mm2-status.{source}.internal \
+         --yes` ends this finding and keeps its offsets"
+    );
+    Diagnosis::new(severity, "does not run", next_step)
 }

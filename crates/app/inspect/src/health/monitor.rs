@@ -20,8 +20,9 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Starts the checks that are due, and returns what is known when all have ended, or after `max_wait`. The others go on,
-    /// and a later call has their results. Each call must name the same servers.
+    /// Starts the checks that are due, and returns what is known when all have ended, or after
+    /// `max_wait`. The others go on, and a later call has their results. Each call must name the
+    /// same servers.
     pub async fn check(&self, platform: &Platform, max_wait: Duration) -> Report {
         self.start(platform);
         let _ = timeout(max_wait, self.wait_for(Part::ALL)).await;
@@ -43,7 +44,8 @@ impl Monitor {
         results::report(&self.states.borrow(), Instant::now())
     }
 
-    /// Returns the time until the next of the running checks becomes overdue, which changes the report.
+    /// Returns the time until the next of the running checks becomes overdue, which changes the
+    /// report.
     pub fn time_until_overdue(&self) -> Option<Duration> {
         results::time_until_overdue(&self.states.borrow(), Instant::now())
     }
@@ -52,6 +54,7 @@ impl Monitor {
     pub fn start(&self, platform: &Platform) {
         self.states.send_modify(|states| {
             for (index, check) in platform.checks().into_iter().enumerate() {
+                // The first call creates the state of each check.
                 if index == states.len() {
                     states.push(check.initial_state());
                 }
@@ -63,14 +66,13 @@ impl Monitor {
     }
 
     async fn run(self, index: usize, check: Check, platform: Platform) {
-        let outcome = timeout(CHECK_TIMEOUT, Box::pin(check.run(&platform, &self.cache))).await;
-        let late = |_| {
-            Err(CheckError::Failed(format!(
-                "no response for {} s",
-                CHECK_TIMEOUT.as_secs()
-            )))
-        };
+        let requests = Box::pin(check.run(&platform, &self.cache));
+        let outcome = timeout(CHECK_TIMEOUT, requests).await.unwrap_or_else(|_| {
+            let reason = format!("no response for {} s", CHECK_TIMEOUT.as_secs());
+            Err(CheckError::Failed(reason))
+        });
+
         self.states
-            .send_modify(|states| states[index].end(Instant::now(), outcome.unwrap_or_else(late)));
+            .send_modify(|states| states[index].end(Instant::now(), outcome));
     }
 }

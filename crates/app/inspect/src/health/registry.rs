@@ -2,19 +2,9 @@
 use super::{Origin, Part, Problem};
 use crate::doctor::Severity::{Note, Warning};
 
+/// Returns the problems that `metrics`, the response of `/metrics`, shows.
 pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Problem> {
-    let value = |name: &str| {
-        let mut samples = metrics
-            .lines()
-            .filter_map(|line| line.strip_prefix("mainstem_registry_"));
-        samples.find_map(|line| {
-            line.strip_prefix(name)?
-                .strip_prefix(' ')?
-                .parse::<u64>()
-                .ok()
-        })
-    };
-
+    let value = |name| sample(metrics, name);
     let mut problems = Vec::new();
     let mut add = |severity, what: &str, next_step| {
         problems.push(Problem::new(
@@ -39,7 +29,8 @@ pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Prob
         add(
             Warning,
             "has seen its topic deleted or truncated",
-            "restore the missing schemas with their ids from a backup; a restart then ends this finding",
+            "restore the missing schemas with their ids from a backup; a restart then ends this \
+             finding",
         );
     }
 
@@ -51,4 +42,12 @@ pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Prob
         );
     }
     problems
+}
+
+/// Returns the value of a metric without labels from Prometheus's text format.
+fn sample(metrics: &str, name: &str) -> Option<u64> {
+    let prefix = format!("mainstem_registry_{name} ");
+    metrics
+        .lines()
+        .find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
 }

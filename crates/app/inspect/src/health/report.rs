@@ -1,10 +1,13 @@
 //! Pure: what the views show.
-use crate::doctor::{Finding, Severity};
+use crate::doctor::{Diagnosis, Finding, Severity};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Skipped records are a warning for so long after the last one, and then a note.
 const RECENT_MS: i64 = 300_000;
+
+/// The next step for a connector, query or mirror that waits for another system.
+pub(super) const REPAIR_AWAITED: &str = "repair what it waits for; it then goes on by itself";
 
 /// A part of the platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -100,18 +103,13 @@ impl Problem {
         what: &str,
         next_step: &str,
     ) -> Self {
-        let [subject, what, next_step] = [subject, what, next_step].map(str::to_owned);
         Self::of(
             part,
-            Finding {
-                severity,
-                subject,
-                what,
-                next_step,
-            },
+            Diagnosis::new(severity, what, next_step).about(subject),
         )
     }
 
+    /// Assigns a finding to a part. Its severity decides the status.
     pub(super) fn of(part: Part, finding: Finding) -> Self {
         let status = match finding.severity {
             Severity::Broken => Status::Broken,
@@ -127,6 +125,7 @@ impl Problem {
         }
     }
 
+    /// Marks a finding that says why something could not be checked.
     pub(super) fn unknown(self) -> Self {
         Self {
             status: Status::Unknown,
@@ -134,8 +133,8 @@ impl Problem {
         }
     }
 
-    /// Returns the first clause of the finding, with `N` for each number. It stays the same while the problem lasts, and
-    /// leaves out the text of errors, which can quote records.
+    /// Returns the first clause of the finding, with `N` for each number. It stays the same while
+    /// the problem lasts, and leaves out the text of errors, which can quote records.
     pub fn cause(&self) -> String {
         let clause = self.finding.what.split(": ").next().unwrap_or_default();
         let is_number = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
@@ -156,8 +155,8 @@ pub(super) fn severity_of_skips(last_ms: Option<i64>, now_ms: i64) -> Severity {
     }
 }
 
-/// Numbers by their names: `brokers`, `running_brokers`, `topics`, `under_replicated`, `offline` and `groups`. One that is
-/// unknown or stale is left out.
+/// Numbers by their names: `brokers`, `running_brokers`, `topics`, `under_replicated`, `offline`
+/// and `groups`. One that is unknown or stale is left out.
 pub type Counts = BTreeMap<&'static str, usize>;
 
 /// What is known about the health of a platform.

@@ -1,7 +1,6 @@
 //! Pure: keeps the latest result of each check, and decides when it is due and when it is stale.
 use super::{CheckError, Counts, Part, Problem, Report, Status};
 use crate::doctor::Severity;
-use base::ColdSort;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -13,11 +12,13 @@ const MAX_DELAY: Duration = Duration::from_secs(2);
 const MAX_FIRST_DELAY: Duration = Duration::from_secs(3);
 /// A result that was older when its check started again says nothing about the present.
 const MAX_AGE: Duration = Duration::from_secs(10);
-/// The same for a check that takes longer than a view waits. Otherwise no scrape would ever see a result of it.
+/// The same for a check that takes longer than a view waits. Otherwise no scrape would ever see a
+/// result of it.
 const MAX_AGE_IF_SLOW: Duration = Duration::from_secs(90);
 /// A check that is expected to take so long gets [`MAX_AGE_IF_SLOW`].
 const MIN_SLOW_DURATION: Duration = Duration::from_secs(3);
-/// The pause after a check is this many times as long as the check, so a large cluster is checked less often.
+/// The pause after a check is this many times as long as the check, so a large cluster is checked
+/// less often.
 const PAUSE_FACTOR: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(3);
@@ -29,7 +30,8 @@ const DENIAL_PAUSE: Duration = Duration::from_secs(30);
 pub(super) struct Observation {
     pub(super) problems: Vec<Problem>,
     pub(super) counts: Counts,
-    /// Servers that have one of these in common are one cluster: the ids of workers, or of a SQL service.
+    /// Servers that have one of these in common are one cluster: the ids of workers, or of a SQL
+    /// service.
     pub(super) cluster_ids: BTreeSet<String>,
 }
 
@@ -45,6 +47,7 @@ impl From<Vec<Problem>> for Observation {
 /// `None` if the platform does not have what the check looks for.
 pub(super) type Outcome = Result<Option<Observation>, CheckError>;
 
+/// The schedule and the latest result of one check.
 #[derive(Debug)]
 pub(super) struct CheckState {
     pub(super) part: Part,
@@ -57,23 +60,33 @@ pub(super) struct CheckState {
     durations: [Duration; 2],
     /// How long the check waits on purpose.
     wait: Duration,
+    /// The latest result. It is still shown after an error, but as stale.
     observation: Observation,
+    /// Why the latest run has no result.
     error: Option<CheckError>,
 }
 
 impl CheckState {
-    pub(super) fn new(part: Part, subject: String, is_present: bool) -> Self {
-        let (running_since, ended, durations, wait, observation, error) = Default::default();
+    /// Returns the state of a check whose subject is known to exist.
+    pub(super) fn new(part: Part, subject: String) -> Self {
         Self {
             part,
             subject,
-            is_present,
-            running_since,
-            ended,
-            durations,
-            wait,
-            observation,
-            error,
+            is_present: true,
+            running_since: None,
+            ended: None,
+            durations: [Duration::ZERO; 2],
+            wait: Duration::ZERO,
+            observation: Observation::default(),
+            error: None,
+        }
+    }
+
+    /// Returns the state of a check that is left out of the report until it finds its subject.
+    pub(super) fn optional(part: Part, subject: String) -> Self {
+        Self {
+            is_present: false,
+            ..Self::new(part, subject)
         }
     }
 
@@ -104,21 +117,23 @@ impl CheckState {
         Some(self.running_since? + self.expected_duration() + max_delay)
     }
 
+    /// Returns the time between the end of one run and the start of the next.
+    fn pause(&self) -> Duration {
+        if matches!(self.error, Some(CheckError::Denied(_))) {
+            return DENIAL_PAUSE;
+        }
+
+        let is_unknown = |problem: &Problem| problem.status == Status::Unknown;
+        if self.observation.problems.iter().any(is_unknown) {
+            return MAX_PAUSE;
+        }
+
+        (self.usual_duration() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE)
+    }
+
     /// Returns whether the caller must run the check now.
     pub(super) fn start_if_due(&mut self, now: Instant) -> bool {
-        let pause = match self.error {
-            Some(CheckError::Denied(_)) => DENIAL_PAUSE,
-            _ if self
-                .observation
-                .problems
-                .iter()
-                .any(|it| it.status == Status::Unknown) =>
-            {
-                MAX_PAUSE
-            }
-            _ => (self.usual_duration() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE),
-        };
-
+        let pause = self.pause();
         let is_due = !self.is_running() && self.ended.is_none_or(|ended| now >= ended + pause);
         if is_due {
             self.running_since = Some(now);
@@ -128,14 +143,17 @@ impl CheckState {
 
     pub(super) fn end(&mut self, now: Instant, outcome: Outcome) {
         let started = self.running_since.take().unwrap_or(now);
-        (self.ended, self.error) = (Some(now), None);
+        self.ended = Some(now);
+        self.error = None;
+
         match outcome {
             Ok(observation) => {
-                (self.durations, self.is_present) =
-                    ([self.durations[1], now - started], observation.is_some());
+                self.durations = [self.durations[1], now - started];
+                self.is_present = observation.is_some();
                 self.observation = observation.unwrap_or_default();
             }
             Err(error) => {
+                // A user who has lost a right must no longer see what it showed.
                 if matches!(error, CheckError::Denied(_)) {
                     self.observation = Observation::default();
                 }
@@ -145,10 +163,11 @@ impl CheckState {
     }
 
     /// Returns why there is no current result.
-    fn doubt(&self, now: Instant) -> Option<Problem> {
+    fn why_stale(&self, now: Instant) -> Option<Problem> {
         if let Some(error) = &self.error {
             return Some(error.problem(self.part, &self.subject));
         }
+
         let since = self.running_since?;
         let waited = now.saturating_duration_since(since);
         let max_age = if self.expected_duration() >= MIN_SLOW_DURATION {
@@ -156,6 +175,7 @@ impl CheckState {
         } else {
             MAX_AGE
         };
+
         let (severity, what) = if now >= self.deadline()? {
             (
                 Severity::Warning,
@@ -185,56 +205,66 @@ pub(super) fn time_until_overdue(checks: &[CheckState], now: Instant) -> Option<
         .min()
 }
 
+/// Combines the results of all checks. A part has the worst status of its problems.
 pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
     let mut report = Report::default();
-    let mut all = Vec::new();
+    let mut problems = Vec::new();
+
     for check in checks.iter().filter(|check| check.is_present) {
-        let doubt = check.doubt(now);
-        let is_stale = doubt.is_some();
+        let why_stale = check.why_stale(now);
+        let is_stale = why_stale.is_some();
         if !is_stale {
             report.counts.extend(&check.observation.counts);
         }
+
         let status = report.parts.entry(check.part).or_insert(Status::Healthy);
         let found = check.observation.problems.iter().map(|problem| Problem {
             is_stale,
             ..problem.clone()
         });
-        for problem in doubt.into_iter().chain(found) {
+        for problem in why_stale.into_iter().chain(found) {
             *status = problem.status.min(*status);
-            all.push((problem, &check.observation.cluster_ids));
+            problems.push((problem, &check.observation.cluster_ids));
         }
     }
 
-    all.cold_sort_by_key(|(problem, _)| {
-        (problem.finding.severity, problem.status, problem.is_stale)
-    });
+    problems
+        .sort_by_key(|(problem, _)| (problem.finding.severity, problem.status, problem.is_stale));
+    report.findings = merge_within_clusters(problems);
+    report
+}
 
-    // The workers of one cluster report the same failures. Servers that have names instead of URLs are different clusters.
-    let mut clusters: BTreeMap<String, Vec<&BTreeSet<String>>> = BTreeMap::new();
-    let key = |problem: &Problem| format!("{} {}", problem.finding.subject, problem.finding.what);
-    for (problem, ids) in all {
-        if problem
+/// Keeps a problem once for each cluster of servers, since all servers of a cluster report it.
+/// Each problem comes with the [`Observation::cluster_ids`] of its server.
+fn merge_within_clusters(problems: Vec<(Problem, &BTreeSet<String>)>) -> Vec<Problem> {
+    let text = |problem: &Problem| format!("{} {}", problem.finding.subject, problem.finding.what);
+    let mut clusters_by_text: BTreeMap<String, Vec<&BTreeSet<String>>> = BTreeMap::new();
+    let mut merged = Vec::new();
+
+    for (problem, cluster_ids) in problems {
+        // Servers that have names instead of URLs are always different clusters.
+        let has_url = problem
             .server
             .as_ref()
-            .is_some_and(|name| name.contains("://"))
-        {
-            let known = clusters.entry(key(&problem)).or_default();
-            if known.iter().any(|other| !other.is_disjoint(ids)) {
+            .is_some_and(|name| name.contains("://"));
+        if has_url {
+            let clusters = clusters_by_text.entry(text(&problem)).or_default();
+            if clusters.iter().any(|other| !other.is_disjoint(cluster_ids)) {
                 continue;
             }
-            known.push(ids);
+            clusters.push(cluster_ids);
         }
-        report.findings.push(problem);
+        merged.push(problem);
     }
 
-    for problem in &mut report.findings {
-        if let Some(server) = &problem.server
-            && clusters
-                .get(&key(problem))
-                .is_some_and(|known| known.len() > 1)
+    // Equal problems of several clusters can only be told apart by their servers.
+    for problem in &mut merged {
+        let clusters = clusters_by_text.get(&text(problem)).map_or(0, Vec::len);
+        if clusters > 1
+            && let Some(server) = &problem.server
         {
             problem.finding.next_step = format!("on {server}: {}", problem.finding.next_step);
         }
     }
-    report
+    merged
 }

@@ -4,7 +4,7 @@ use crate::{acls::is_denial, doctor::Severity};
 use serde_json::{Value, json};
 use std::{fmt, pin::Pin, sync::Arc, time::Duration};
 use terminal::with_causes;
-use transport::http::{self, Method, Request, Response};
+use transport::http::{self, Method, Request, Response, StatusCode};
 
 /// Longer than a SQL server waits for Kafka in its own health check.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -28,21 +28,27 @@ pub enum CheckError {
 }
 
 impl CheckError {
+    /// Returns the finding. An unreachable server is broken; all else leaves the part unknown.
     pub(super) fn problem(&self, part: Part, subject: &str) -> Problem {
         let problem = |severity, next_step| {
             Problem::new(part, severity, subject, &self.to_string(), next_step)
         };
         match self {
-            Self::Unreachable(_) => {
-                problem(Severity::Broken, "start it, or check its address and the network")
-            }
-            Self::Denied(_) => {
-                problem(Severity::Note, "name the server, and log in as a user who may describe it").unknown()
-            }
+            Self::Unreachable(_) => problem(
+                Severity::Broken,
+                "start it, or check its address and the network",
+            ),
+            Self::Denied(_) => problem(
+                Severity::Note,
+                "name the server, and log in as a user who may describe it",
+            )
+            .unknown(),
             Self::UnusableAddress(_) => problem(
                 Severity::Note,
-                "start it if it is down; otherwise name its address with `--connect` or `--registry`, and its issuer with `--ca-file`",
-            ).unknown(),
+                "start it if it is down; otherwise name its address with `--connect` or \
+                 `--registry`, and its issuer with `--ca-file`",
+            )
+            .unknown(),
             Self::Failed(_) => problem(
                 Severity::Warning,
                 "solve the other findings first; then check the address, and see the server's log",
@@ -134,13 +140,14 @@ impl Server {
 
     /// Returns the queries of a SQL server.
     pub(super) async fn queries(&self) -> Result<Vec<Value>, CheckError> {
-        let response = json_of(
-            &Box::pin(self.send("/ksql", Some(json!({ "ksql": "SHOW QUERIES;" })))).await?,
-        )?;
-        let queries = response[0]["queries"].as_array().cloned();
+        let statement = json!({ "ksql": "SHOW QUERIES;" });
+        let response = Box::pin(self.send("/ksql", Some(statement))).await?;
+
+        let queries = json_of(&response)?[0]["queries"].as_array().cloned();
         queries.ok_or_else(|| CheckError::Failed("its response has no list of queries".to_owned()))
     }
 
+    /// Sends a POST if there is a body, and a GET otherwise.
     async fn send(&self, path: &str, body: Option<Value>) -> Result<Response, CheckError> {
         let exchange = async {
             let request = match body {
@@ -154,17 +161,16 @@ impl Server {
             Ok(request.send().await?)
         };
 
-        let late = |_| {
-            Err(CheckError::Unreachable(format!(
-                "a request has timed out after {} s",
-                TIMEOUT.as_secs()
-            )))
-        };
-
-        match tokio::time::timeout(TIMEOUT, exchange)
+        let result = tokio::time::timeout(TIMEOUT, exchange)
             .await
-            .unwrap_or_else(late)
-        {
+            .unwrap_or_else(|_| {
+                let reason = format!("a request has timed out after {} s", TIMEOUT.as_secs());
+                Err(CheckError::Unreachable(reason))
+            });
+
+        // An address from a group may only work inside the servers' network, so a failure does not
+        // prove that the server is down.
+        match result {
             Err(CheckError::Unreachable(reason) | CheckError::Failed(reason))
                 if self.origin == Origin::Group =>
             {
@@ -177,11 +183,19 @@ impl Server {
 
 /// Returns the body of a response that reports success.
 pub(super) fn json_of(response: &Response) -> Result<Value, CheckError> {
-    match response.status.as_u16() {
-        200 => serde_json::from_slice(&response.body)
-            .map_err(|_| CheckError::Failed("its response is not JSON".to_owned())),
-        401 | 403 => Err(CheckError::Denied(message_of(response))),
-        _ => Err(CheckError::Failed(message_of(response))),
+    if response.status != StatusCode::OK {
+        return Err(error_of(response));
+    }
+    serde_json::from_slice(&response.body)
+        .map_err(|_| CheckError::Failed("its response is not JSON".to_owned()))
+}
+
+/// Returns the error for a response that does not report success.
+pub(super) fn error_of(response: &Response) -> CheckError {
+    let message = message_of(response);
+    match response.status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CheckError::Denied(message),
+        _ => CheckError::Failed(message),
     }
 }
 

@@ -50,7 +50,7 @@ fn a_part_without_a_current_result_is_unknown() {
         }))
     };
 
-    let mut state = CheckState::new(Part::Brokers, "the cluster".to_owned(), true);
+    let mut state = CheckState::new(Part::Brokers, "the cluster".to_owned());
     assert!(state.start_if_due(at(0)) && !state.start_if_due(at(0)));
     assert_eq!(seen(&state, 0), (Unknown, 0, false));
     state.end(at(0), found());
@@ -72,7 +72,7 @@ fn a_part_without_a_current_result_is_unknown() {
 fn a_check_that_always_outlasts_a_scrape_has_a_result() {
     let start = Instant::now();
     let at = |second| start + Duration::from_secs(second);
-    let mut state = CheckState::new(Part::Groups, "groups".to_owned(), true);
+    let mut state = CheckState::new(Part::Groups, "groups".to_owned());
     for second in [0, 60] {
         assert!(state.start_if_due(at(second)));
         state.end(at(second + 6), Ok(Some(Observation::default())));
@@ -88,7 +88,7 @@ fn the_report_changes_when_the_next_check_becomes_overdue() {
     let start = Instant::now();
     let at = |ms| start + Duration::from_millis(ms);
     let checks = [(Part::Brokers, 300), (Part::Groups, 700)].map(|(part, usual_ms)| {
-        let mut state = CheckState::new(part, String::new(), true);
+        let mut state = CheckState::new(part, String::new());
         for ms in [0, 5000] {
             assert!(state.start_if_due(at(ms)));
             state.end(at(ms + usual_ms), Ok(Some(Observation::default())));
@@ -121,7 +121,7 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
         "has failed: a: c",
     );
     check(
-        &failed(&format!("gap{}", connectors::LOSS_ADVICE)),
+        &failed(&connect_api::status::loss_trace("gap", "it")),
         Broken,
         "has stopped at a loss of data: gap",
     );
@@ -139,6 +139,15 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
         Broken,
         "gets no work done: waits for another attempt",
     );
+
+    let of_kind =
+        |kind, text| of(json!({ "state": "RUNNING", "wait_kind": kind, "waits_for": text }));
+    check(
+        &of_kind("retry", "it"),
+        Warning,
+        "is retrying: waits for it",
+    );
+    assert!(of_kind("normal", "a line that does not exist").is_empty());
 
     let skipped = |at| of(json!({ "progress": { "dropped_records": 1, "last_error_ms": at } }));
     check(&skipped(NOW_MS), Warning, "has skipped records: 2 records");
@@ -231,7 +240,7 @@ fn equal_findings_are_merged_only_within_a_cluster() {
         );
         problem.server = Some(url.to_owned());
 
-        let mut state = CheckState::new(Part::Connectors, url.to_owned(), true);
+        let mut state = CheckState::new(Part::Connectors, url.to_owned());
         state.end(
             now,
             Ok(Some(Observation {
