@@ -3,6 +3,7 @@
 //! [`ClusterState::fetch`] sends the requests. [`diagnose`] applies the rules without I/O, and each rule has a test.
 mod activity;
 mod broker_problems;
+mod check;
 mod coordinators;
 mod offsets;
 mod partitions;

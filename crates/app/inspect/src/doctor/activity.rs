@@ -1,7 +1,8 @@
 //! Collects the state of groups and transactions.
 use super::{
+    check::Check,
     coordinators::LONG_TRANSACTION,
-    state::{Check, ClusterState, GroupLag, StuckGroup},
+    state::{ClusterState, GroupLag, StuckGroup},
 };
 use crate::{counts::Counter, groups, transactions};
 use base::CollectOrdered;
@@ -23,22 +24,19 @@ pub(crate) const REBALANCE_TIME: Duration = Duration::from_secs(6);
 const MIN_HANGING_AGE_MS: i64 = 60_000;
 /// The time for telling records from markers, for all groups together.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
-const OFFSETS: Check = ("the offsets of groups", "describe", "--group '*'");
 
 impl ClusterState {
     /// Adds groups and transactions.
     pub(super) async fn fetch_activity(&mut self, admin: &Admin, counter: &mut Counter) {
         if let Err(error) = Box::pin(self.fetch_transactions(admin)).await {
-            self.note_error(
-                &error,
-                ("transactions", "describe", "--transactional-id '*'"),
-            );
+            self.note_error(&error, Check::TRANSACTIONS);
         }
         if let Err(error) = Box::pin(self.fetch_groups(admin, counter)).await {
-            self.note_error(&error, OFFSETS);
+            self.note_error(&error, Check::OFFSETS);
         }
     }
 
+    /// Lists an offset of each partition whose leader runs. Asking the others would only time out.
     async fn offsets(
         &self,
         admin: &Admin,
@@ -57,7 +55,7 @@ impl ClusterState {
         let listed = admin.list_offsets(&requested, isolation).await;
         listed
             .into_iter()
-            .filter_map(|(at, end)| Some((at, end.ok()?.offset?)))
+            .filter_map(|(partition, end)| Some((partition, end.ok()?.offset?)))
             .collect_map()
     }
 
@@ -71,12 +69,12 @@ impl ClusterState {
             .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadCommitted)
             .await
             .into_iter();
-        let behind = stable.filter(|(at, stable)| ends.get(at).is_some_and(|end| stable < end));
-        let behind: Vec<TopicPartition> = behind.map(|(at, _)| at).collect();
+        let behind = stable
+            .filter(|(partition, stable)| ends.get(partition).is_some_and(|end| stable < end));
+        let behind: Vec<TopicPartition> = behind.map(|(partition, _)| partition).collect();
         let hanging = transactions::hanging(admin, &behind, self.now_ms - MIN_HANGING_AGE_MS).await;
-        let check = ("hanging transactions", "read", "--topic '*'");
         self.hanging_transactions = hanging
-            .inspect_err(|error| self.note_error(error, check))
+            .inspect_err(|error| self.note_error(error, Check::HANGING_TRANSACTIONS))
             .unwrap_or_default();
 
         let filter = TransactionFilter {
@@ -109,7 +107,7 @@ impl ClusterState {
         listed
             .failed
             .iter()
-            .for_each(|(_, error)| self.note_error(error, OFFSETS));
+            .for_each(|(_, error)| self.note_error(error, Check::OFFSETS));
 
         let starts = self
             .offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
@@ -118,13 +116,16 @@ impl ClusterState {
         for (group, positions) in groups::positions_of_all(admin, listed.found).await {
             match positions {
                 Ok(positions) => committed.push((group, positions)),
-                Err(error) => self.note_error(&error, OFFSETS),
+                Err(error) => self.note_error(&error, Check::OFFSETS),
             }
         }
 
         let ends = self
             .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
             .await;
+
+        // A stopped group can lag only by transaction markers, so its unread records are counted.
+        // `readers` has the index of the group for each range in `unread`.
         let mut unread = Vec::new();
         let mut readers = Vec::new();
         for (listed, positions) in committed {
@@ -135,22 +136,25 @@ impl ClusterState {
             };
             let is_share = listed.group_type == Some(GroupType::Share);
 
-            for (at, position) in positions {
+            for (partition, position) in positions {
                 group.has_application_state |=
                     !position.metadata.is_empty() || listed.group_type == Some(GroupType::Streams);
-                let missed = starts
-                    .get(&at)
+                let deleted_unread = starts
+                    .get(&partition)
                     .filter(|_| !is_share)
                     .map_or(0, |start| (start - position.offset).max(0));
-                group
-                    .before_start
-                    .extend((missed > 0).then(|| (at.clone(), missed)));
+                if deleted_unread > 0 {
+                    group.before_start.push((partition.clone(), deleted_unread));
+                }
 
-                match position.lag(ends.get(&at).copied()).map(|lag| lag - missed) {
-                    Some(lag @ ..=-1) => group.beyond_end.push((at, -lag)),
+                match position
+                    .lag(ends.get(&partition).copied())
+                    .map(|lag| lag - deleted_unread)
+                {
+                    Some(lag @ ..=-1) => group.beyond_end.push((partition, -lag)),
                     Some(lag @ 1..) if group.is_idle() && !is_share => {
-                        let start = position.offset + missed;
-                        unread.push((at, start..start + lag));
+                        let start = position.offset + deleted_unread;
+                        unread.push((partition, start..start + lag));
                         readers.push(self.groups.len());
                     }
                     lag => group.lag += lag.unwrap_or(0),

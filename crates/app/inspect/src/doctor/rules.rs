@@ -1,12 +1,12 @@
 //! Pure: the rules that turn the state of a cluster into findings.
 use super::{
-    Area, ClusterState, Finding, Severity, broker_problems, coordinators, offsets,
+    Area, ClusterState, Finding, Severity, broker_problems, check::Check, coordinators, offsets,
     partitions::ReplicaCheck,
 };
 use crate::{Mark, is_internal};
 use base::ColdSort;
 use client::{Error, Topic};
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 use terminal::{byte_size, counted, with_causes, word};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -62,14 +62,19 @@ pub(crate) fn gaps(state: &ClusterState) -> Vec<Finding> {
         );
     }
 
-    for (what, operation, resource) in &state.denied {
+    for check in &state.denied {
+        let Check {
+            subject,
+            operation,
+            resources,
+        } = check;
         let next_step =
-            format!("an administrator can run `mainstem acl allow USER {operation} {resource}`");
+            format!("an administrator can run `mainstem acl allow USER {operation} {resources}`");
         add(
             &mut findings,
             Severity::Note,
             "your rights",
-            format!("do not suffice to check {what}"),
+            format!("do not suffice to check {subject}"),
             next_step,
         );
     }
@@ -242,6 +247,11 @@ fn replication(
 }
 
 fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
+    /// With less of its space free, a disk counts as full.
+    const FULL_PERCENT: u64 = 2;
+    /// With less of its space free, a disk needs attention.
+    const LOW_PERCENT: u64 = 10;
+
     for (broker, dirs) in &state.log_dirs {
         let subject = format!("broker {broker}");
         let dirs = match dirs {
@@ -285,8 +295,8 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
                 .checked_div(total.0)
                 .unwrap_or(100);
             let severity = match percent {
-                0..2 => Severity::Broken,
-                2..10 => Severity::Warning,
+                0..FULL_PERCENT => Severity::Broken,
+                FULL_PERCENT..LOW_PERCENT => Severity::Warning,
                 _ => continue,
             };
             let what = format!("has {percent} % of its disk free: {}", byte_size(usable.0));
@@ -342,8 +352,8 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
 fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
     /// In metadata records. A running replica fetches twice a second.
     const MAX_LAG: i64 = 1000;
-    const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
-    const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5);
+    const FETCH_TIMEOUT_MS: i64 = 10_000;
+    const MAX_CLOCK_SKEW_MS: i64 = 5_000;
     if state.lacks_controller() {
         let next_step =
             "start controllers until a majority of them runs and they reach one another";
@@ -391,7 +401,7 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
             continue;
         };
         let since_fetch_ms = state.now_ms.saturating_sub(fetched);
-        if since_fetch_ms > i64::try_from(FETCH_TIMEOUT.as_millis()).unwrap_or(i64::MAX) {
+        if since_fetch_ms > FETCH_TIMEOUT_MS {
             let what = format!("has not fetched metadata for {} s", since_fetch_ms / 1000);
             add(
                 findings,
@@ -400,7 +410,7 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
                 what,
                 "check that the node runs and can reach the leader",
             );
-        } else if -since_fetch_ms > i64::try_from(MAX_CLOCK_SKEW.as_millis()).unwrap_or(i64::MAX) {
+        } else if -since_fetch_ms > MAX_CLOCK_SKEW_MS {
             let what = format!(
                 "has a clock that is {} s ahead of this machine's",
                 -since_fetch_ms / 1000

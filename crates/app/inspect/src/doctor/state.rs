@@ -1,5 +1,5 @@
 //! Collects the state of a cluster with admin requests.
-use super::Area;
+use super::{Area, check::Check};
 use crate::{Mark, acls::is_denial, all_brokers, counts::Counter, transactions::OpenTransaction};
 use base::{ColdSort, CollectOrdered, NodeId};
 use client::{
@@ -46,9 +46,6 @@ pub struct ClusterState {
     /// What could not be checked for another reason, with the first error.
     pub(super) failed: BTreeMap<&'static str, String>,
 }
-
-/// What is checked, the operation that it needs, and the option of `mainstem acl` for its resources.
-pub(super) type Check = (&'static str, &'static str, &'static str);
 
 impl ClusterState {
     /// Requests the state from the cluster. Fails only if its brokers or topics cannot be listed.
@@ -106,7 +103,7 @@ impl ClusterState {
         match admin.describe_quorum().await {
             Ok(quorum) => self.quorum = Some(quorum),
             Err(error) if lacks_leader(&error) => self.is_quorum_silent = true,
-            Err(error) => self.note_error(&error, ("the controllers", "describe", "--cluster")),
+            Err(error) => self.note_error(&error, Check::CONTROLLERS),
         }
         self.now_ms = Timestamp::now().as_millisecond();
     }
@@ -116,7 +113,7 @@ impl ClusterState {
         for (broker, dirs) in admin.describe_log_dirs(reachable, Some(&[])).await {
             match dirs {
                 Err(error) if is_denial(&error) || error.is_timeout() => {
-                    self.note_error(&error, ("disks", "describe", "--cluster"));
+                    self.note_error(&error, Check::DISKS);
                 }
                 dirs => self.log_dirs.push((broker.0, dirs)),
             }
@@ -144,7 +141,7 @@ impl ClusterState {
             self.denied.insert(check);
         } else if !is_absent {
             self.failed
-                .entry(check.0)
+                .entry(check.subject)
                 .or_insert_with(|| terminal::with_causes(error));
         }
     }
@@ -306,6 +303,7 @@ async fn brokers(admin: &Admin) -> Result<Vec<BrokerState>, Error> {
     Ok(brokers)
 }
 
+/// Returns the brokers that do not know `transaction.version`, if another broker does.
 async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
     let mut outdated = Vec::new();
     let mut has_newer = false;
@@ -344,10 +342,7 @@ impl ClusterState {
 
         for (resource, entries) in admin.describe_configs(&resources, &options).await {
             if let Err(error) = &entries {
-                self.note_error(
-                    error,
-                    ("the settings of topics", "describe-configs", "--topic '*'"),
-                );
+                self.note_error(error, Check::TOPIC_SETTINGS);
             }
             let (Resource::Topic(topic), Ok(entries)) = (resource, entries) else {
                 continue;
@@ -358,10 +353,10 @@ impl ClusterState {
             self.settings.insert(topic, values.collect_map());
         }
     }
-}
 
-impl ClusterState {
+    /// Asks one broker for its own problems, its marks, and whether its cleaner is turned off.
     async fn fetch_problems(&mut self, admin: &Admin, broker: NodeId) {
+        /// Each key, the value that turns the cleaner off, and both as a finding shows them.
         const TURNED_OFF: [(&str, &str, &str); 2] = [
             ("log.cleaner.enable", "false", "log.cleaner.enable=false"),
             ("log.cleaner.threads", "0", "log.cleaner.threads=0"),
@@ -381,13 +376,8 @@ impl ClusterState {
             .describe_configs(&[Resource::Broker(broker.0.to_string())], &options)
             .await
             .only();
-        let check = (
-            "compaction, damaged logs and cut-off brokers",
-            "describe-configs",
-            "--cluster",
-        );
         let entries = entries
-            .inspect_err(|error| self.note_error(error, check))
+            .inspect_err(|error| self.note_error(error, Check::BROKER_REPORTS))
             .unwrap_or_default();
         let value = |name: &str| {
             entries

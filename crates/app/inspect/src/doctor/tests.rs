@@ -407,6 +407,11 @@ fn every_problem_has_a_finding_with_a_next_step() {
             Warning,
             "does not know: from-a-later-release t 0 5",
         ),
+        (
+            cleaner("compact", None, "t-0 from-a-later-release 5"),
+            Warning,
+            "does not know: t-0 from-a-later-release 5",
+        ),
         (reporting(&[1], "isolated"), Broken, "is cut off"),
         (
             reporting(&[1], "tier-failing 2 no route"),
@@ -616,7 +621,6 @@ fn a_healthy_cluster_has_no_findings() {
         group(GroupState::Stable, 5),
         group(GroupState::Empty, 0),
         cleaner("delete", Some("log.cleaner.threads=0"), ""),
-        cleaner("compact", None, "t-0 from-a-later-release 5"),
         features(3),
         feature_off("kraft.version"),
         transaction(TransactionState::Ongoing, 4),
