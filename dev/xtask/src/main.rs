@@ -4,7 +4,6 @@
 //! only if everything passed. Everything it downloads or builds lands under `target/`.
 #![forbid(unsafe_code)]
 
-mod budget;
 mod docs;
 mod lint_scripts;
 mod tidy;
@@ -20,8 +19,6 @@ const USAGE: &str = "\
 cargo xtask COMMAND
 
   verify                 format, tidy, generated code, licences, lints and documentation: run it before every push
-  budget                 build a release from nothing; compare its CPU time, its size and the manual with their budgets
-          --baseline-seconds N      the CPU time of the baseline on this machine, so that it is not built again
   check-systems          type-check the product for macOS and Windows
   codegen [--check]      write the Rust made from the schema files, or prove that it is fresh
   unify [--check]        write the list of features that all test builds share, or prove that it is complete
@@ -122,7 +119,6 @@ fn run(arguments: &[String]) -> Result<()> {
     std::env::set_current_dir(workspace::root())?;
     match command.as_str() {
         "verify" => verify::run(),
-        "budget" => budget::run(rest),
         "codegen" => codegen::run(check_flag(rest)?),
         "tidy" => tidy::run(),
         "unify" => unify::run(check_flag(rest)?),

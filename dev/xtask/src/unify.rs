@@ -52,7 +52,7 @@ pub(crate) fn run(check: bool) -> Result<()> {
                 names.join(", ")
             );
         }
-        return Ok(());
+        return check_program();
     }
 
     let mut wanted = BTreeSet::new();
@@ -72,6 +72,30 @@ pub(crate) fn run(check: bool) -> Result<()> {
             return Ok(());
         }
     }
+}
+
+/// Fails if `cargo test --workspace` would compile a crate of `cargo run` again, also one of ours.
+fn check_program() -> Result<()> {
+    let of_program = crates_with_features(&["--package=mainstem", "--edges=no-dev"])?;
+    let of_tests = crates_with_features(&["--workspace"])?;
+
+    let compiled_twice: Vec<_> = of_program.difference(&of_tests).collect();
+    ensure!(
+        compiled_twice.is_empty(),
+        "the tests give these crates more features than the program does: {compiled_twice:#?}; \
+         ask for those features in the root Cargo.toml"
+    );
+    Ok(())
+}
+
+fn crates_with_features(selection: &[&str]) -> Result<BTreeSet<String>> {
+    let mut cargo = workspace::cargo();
+    cargo.args(["tree", "--prefix=none", "--format={p} {f}"]);
+    let tree = steps::quiet(cargo.args(selection))?;
+
+    // A crate that was listed before is marked with an asterisk.
+    let crates = tree.lines().map(|line| line.trim_end_matches("(*)").trim());
+    Ok(crates.map(str::to_owned).collect())
 }
 
 /// Returns those of `all` that the tests of a package compile with other features.
