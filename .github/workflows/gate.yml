@@ -1,0 +1,50 @@
+# Runs the gate for each change, on both builds side by side. Each night it runs every suite with a new seed.
+name: gate
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  gate:
+    strategy:
+      fail-fast: false
+      matrix:
+        option: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["", "--release"]' || '["--all"]') }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # The suites install Debian's packages, mount file systems and make network namespaces.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install --yes maven openjdk-17-jdk-headless python3-venv
+      - run: rustup component add clippy rustfmt
+      - run: .ci/run ${{ matrix.option }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs${{ matrix.option }}
+          path: target/interop/logs
