@@ -1,5 +1,4 @@
-//! What stream processing costs, after queries of the benchmark Nexmark. `cargo xtask bench streams` runs this beside
-//! `interop/streams/Nexmark.java`, which has the same topologies for Kafka Streams.
+//! What stream processing costs, after queries of the benchmark Nexmark.
 //!
 //! ```text
 //! nexmark generate HOST:PORT EVENTS

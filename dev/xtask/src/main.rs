@@ -38,57 +38,28 @@ cargo xtask COMMAND
           --only TEXT               only the checks whose name contains TEXT
           --list                    the suites, and which of them always run
           --provision               only download and build what the suites need
-  bench                  the scoreboard, ours beside Apache Kafka
-          --runs N  --gib N  --durability os|flush  --broker mainstem|kafka|both  --only TEXT
   bench all              all rows of docs/performance.md, in about an hour; continues an earlier run of the same binary
           --docs                    write them into that page
           --only GROUP,...          measure these groups again
           --minutes N               stop after this time, and stop a group that takes far too long; 0 only reports
           --smoke                   install the peers, and run each group at a tiny size
           --commit COMMIT           the commit that MAINSTEM_BINARY is a release build of
-  bench acls             what 10,000 ACLs add to the smallest requests
-          --runs N
   bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 15 minutes
           --runs N  --mib N  --seconds N  --partitions N  --broker mainstem|kafka|both
           --warm-up SECONDS         the limit for each row, while the JVM still compiles
           --only GROUP,...          requests, throughput, latency, partitions, cluster
           --rows TEXT               of the rows that have rounds, only those with this in their name
-  bench client           the client's scoreboard, ours beside librdkafka and kcat
-          --runs N  --mib N  --broker mainstem|kafka  --only TEXT
-  bench cluster          three nodes of ours beside three of Apache Kafka
-          --runs N  --mib N  --broker mainstem|kafka|both  --only TEXT
-  bench failover         how long writes pause when a node is killed, ours beside Apache Kafka
-          --runs N  --broker mainstem|kafka|both  --only broker|controller|partitions
-  bench compaction       our cleaner beside Apache Kafka's
-          --gib N  --codec none|gzip|snappy|lz4|zstd
   bench jdbc             the JDBC source and sink beside PostgreSQL's own COPY and INSERT
   bench buckets          tiered storage beside Apache Kafka and a plain download; backup and restore
           --runs N  --mib N  --only kafka,s3,requests,objects,latency,replica,backup
   bench iceberg          the Iceberg sink beside Apache's
           --rows N  --batches N  --warm-up BATCHES
   bench mongodb          the connectors for MongoDB beside the original jars
-  bench capture          change data capture from PostgreSQL beside Debezium
-  bench connect          our Connect worker beside Apache Kafka Connect's
-          --runs N  --lines N
-  bench console          how soon its pages show a large cluster, and the memory of a search
-          --topics N  --groups N  --records N
-  bench coordinators     transactions, a large rebalance and idle members, ours beside Apache Kafka
-          --runs N  --durability os|flush  --broker mainstem|kafka|both  --only transactions|rebalance|idle
-  bench moves            the latency of producers while replicas move under a throttle
-          --broker mainstem|kafka
-  bench registry         a registry with many schemas: its start, its memory, and lookups by id
-          --schemas N  --clients N  --seconds N
-  bench sql              a large table: its memory, a restart, and pull queries by key
-          --keys N  --budget-mib N  --clients N  --seconds N
   bench adhoc            lookups beside PostgreSQL, an aggregate beside DuckDB, and the time of a LIMIT
           --records N  --seconds N
   bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
           --format json|avro|protobuf
-  bench streams          our stream processing beside Kafka Streams
-          --runs N  --events N  --broker mainstem|kafka  --only TEXT
-  bench tls              bytes through TLS for each processor second, ours beside Apache Kafka
-          --runs N  --gib N  --broker mainstem|kafka|both
   bench report           a table and a chart of the last run of each single benchmark
           --docs                    put them into docs/performance.md
   bench trickle          the README's example at 100 orders a second: processor time, writes, delay and memory

@@ -6,7 +6,6 @@
 //! ```
 //!
 //! A record has a key out of a million and a value of 1 KiB; a batch has 16 records, as Kafka's producer makes them by default.
-//! `cargo xtask bench compaction` runs this beside Apache Kafka's cleaner.
 use base::{BrokerEpoch, ByteCount, LeaderEpoch, NodeId};
 use mainstem_storage::{
     Append, CreateLog, Durability, LogConfig, LogManager, StorageOptions, TopicPartition,

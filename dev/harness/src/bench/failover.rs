@@ -6,14 +6,14 @@
 //!
 //! Not here: assertions. A metric that falls short of its goal is for a person to look at.
 
-use super::{Metric, RUN_TIMEOUT, Scoreboard, cluster::SETTINGS, results::Row};
+use super::{RUN_TIMEOUT, results::Row};
 use crate::interop::{
-    broker::{self, JAVA_RUNS_LONG, Kind},
-    nodes::{Nodes, Setup},
+    broker,
+    nodes::Nodes,
     process::{self, Process},
-    provision::{self, KAFKA, Need, Tools},
+    provision::Tools,
 };
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use std::{
     fs,
@@ -27,122 +27,6 @@ const RECORDS_PER_SECOND: u64 = 100;
 /// How long the producer writes before the kill, and in all.
 const BEFORE_KILL: Duration = Duration::from_secs(4);
 const WRITING: Duration = Duration::from_secs(10);
-
-struct Case {
-    name: &'static str,
-    partitions: usize,
-    kills_leading_controller: bool,
-    pause: Metric,
-}
-
-const CASES: &[Case] = &[
-    Case {
-        name: "broker",
-        partitions: 3,
-        kills_leading_controller: false,
-        pause: ("a leader is killed", "s"),
-    },
-    Case {
-        name: "controller",
-        partitions: 3,
-        kills_leading_controller: true,
-        pause: ("a leader is killed that also led the controllers", "s"),
-    },
-    Case {
-        name: "partitions",
-        partitions: 10_000,
-        kills_leading_controller: false,
-        pause: ("a leader is killed, 10,000 partitions", "s"),
-    },
-];
-
-#[derive(Debug)]
-pub(crate) struct Options {
-    runs: u32,
-    kinds: Vec<Kind>,
-    only: Option<String>,
-}
-
-impl Options {
-    pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self {
-            runs: 3,
-            kinds: vec![Kind::Mainstem, Kind::Kafka],
-            only: None,
-        };
-        let mut words = arguments.iter();
-
-        while let Some(word) = words.next() {
-            let value = words
-                .next()
-                .with_context(|| format!("`{word}` needs a value"))?;
-            match word.as_str() {
-                "--runs" => options.runs = value.parse()?,
-                "--broker" if value == "both" => {}
-                "--broker" => options.kinds = vec![Kind::parse(value)?],
-                "--only" if CASES.iter().any(|case| case.name == value) => {
-                    options.only = Some(value.clone())
-                }
-                "--only" => {
-                    bail!("no case `{value}`; there are `broker`, `controller` and `partitions`")
-                }
-                other => bail!("no option `{other}`"),
-            }
-        }
-
-        ensure!(options.runs > 0, "nothing to measure");
-        Ok(options)
-    }
-}
-
-pub(crate) fn run(options: &Options) -> Result<()> {
-    let tools = provision::provision(&[Need::Kafka, Need::Librdkafka])?;
-    broker::build()?;
-    let folder = tools.run_folder("bench-failover");
-    let mut board = Scoreboard::default();
-    for case in CASES
-        .iter()
-        .filter(|case| options.only.as_ref().is_none_or(|only| only == case.name))
-    {
-        for _ in 0..options.runs {
-            for &kind in &options.kinds {
-                board.add(
-                    case.pause,
-                    kind,
-                    measure(&tools, &folder.join(kind.name()), kind, case)?,
-                );
-            }
-        }
-    }
-
-    let page = format!(
-        "{} Medians of {} runs. The longest wait of librdkafka's producer for an acknowledgement, with three replicas, acks=all and \
-         default timeouts, on {} cores.\n\n\
-         | what | unit | Mainstem | Apache Kafka {KAFKA} | ours : theirs |\n|---|---|---:|---:|---:|\n{}",
-        broker::which_build(),
-        options.runs,
-        thread::available_parallelism().map_or(0, usize::from),
-        board.rows(),
-    );
-    println!("\n{page}");
-    fs::write(tools.logs("bench")?.join("failover.md"), page)?;
-    fs::remove_dir_all(folder)?;
-    Ok(())
-}
-
-/// Starts a cluster and kills one node. Returns the pause in seconds.
-fn measure(tools: &Tools, folder: &Path, kind: Kind, case: &Case) -> Result<f64> {
-    let nodes = Nodes::start(
-        tools,
-        folder,
-        Setup {
-            java: JAVA_RUNS_LONG,
-            settings: SETTINGS,
-            ..Setup::of(kind)
-        },
-    )?;
-    kill_one(tools, &nodes, folder, case)
-}
 
 /// Returns the pauses in seconds after a silent leader, a silent leader of the controllers, and a kill. The last node stays down.
 pub(super) fn pauses(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<Vec<(Row, f64)>> {
@@ -167,7 +51,7 @@ pub(super) fn pauses(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<Vec<
         ),
         (
             row("librdkafka after `kill -9` of a leader"),
-            kill_one(tools, nodes, folder, &CASES[0])?,
+            kill_one(tools, nodes, folder)?,
         ),
     ])
 }
@@ -238,19 +122,14 @@ fn leading_controller(nodes: &Nodes) -> Result<usize> {
     )
 }
 
-fn kill_one(tools: &Tools, nodes: &Nodes, folder: &Path, case: &Case) -> Result<f64> {
-    let partitions = case.partitions.to_string();
+/// Kills a leader that does not lead the controllers, and returns the pause in seconds.
+fn kill_one(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<f64> {
     tool(
         nodes,
         "kafka-topics",
-        &["--create", "--topic", TOPIC, "--partitions", &partitions],
+        &["--create", "--topic", TOPIC, "--partitions", "3"],
     )?;
-    let controller = leading_controller(nodes)?;
-    let victim = if case.kills_leading_controller {
-        controller
-    } else {
-        controller % 3 + 1
-    };
+    let victim = leading_controller(nodes)? % 3 + 1;
     let partition = settled_partition(tools, nodes, victim)?;
 
     let latencies = folder.join("latencies.txt");

@@ -4,7 +4,6 @@
 
 use super::{
     FAST_FILE_DELETION, RUN_TIMEOUT,
-    connect::{create_topic, records},
     postgres::Postgres,
     processor_seconds,
     results::{Part, Results, Row, Side, in_turns},
@@ -15,7 +14,7 @@ use crate::interop::{
     process,
     provision::{self, Need},
 };
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 use std::{
     fs, thread,
@@ -187,4 +186,34 @@ impl Bench {
         self.results
             .add(&row, side, self.rows as f64 / seconds.max(0.01));
     }
+}
+
+fn create_topic(broker: &Broker, name: &str) -> Result<()> {
+    let mut create = process::command(broker::binary());
+    create.args([
+        "topic",
+        "create",
+        name,
+        "--partitions",
+        "1",
+        "--bootstrap-server",
+        &broker.address,
+    ]);
+    process::capture(&mut create, b"", RUN_TIMEOUT)?.ok()?;
+    Ok(())
+}
+
+/// Returns the number of records in a topic with one partition.
+fn records(broker: &Broker, topic: &str) -> Result<usize> {
+    let mut offsets = process::command(broker::binary());
+    offsets.args([
+        "kafka-get-offsets",
+        "--bootstrap-server",
+        &broker.address,
+        "--topic",
+        topic,
+    ]);
+    let said = process::capture(&mut offsets, b"", RUN_TIMEOUT)?.ok()?;
+    let end = said.trim().rsplit(':').next().context("no offset")?;
+    Ok(end.parse()?)
 }

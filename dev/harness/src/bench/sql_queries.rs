@@ -18,7 +18,7 @@ use super::{
     http::Connection,
     jit, processor_seconds, resident,
     results::{Part, Results, Row, Side, in_turns},
-    sql::{execute, peak_memory, start_server},
+    sql_server::{execute, peak_memory, start_server},
 };
 use crate::{
     interop::{

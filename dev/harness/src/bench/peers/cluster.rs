@@ -3,14 +3,27 @@
 
 use super::{Bench, Server, latency, throughput};
 use crate::{
-    bench::{cluster::SETTINGS, failover, resident, results::Row},
+    bench::{FAST_FILE_DELETION, failover, resident, results::Row},
     interop::{
         broker::JAVA_RUNS_LONG,
-        nodes::{COUNT, Nodes, Setup},
+        nodes::{COUNT, DEFAULT, Nodes, Setup},
     },
 };
 use anyhow::Result;
 use std::thread;
+
+const SETTINGS: &[(&str, &str)] = &[
+    ("default.replication.factor", "3"),
+    ("min.insync.replicas", "2"),
+    // Tests make these smaller.
+    ("broker.heartbeat.interval.ms", DEFAULT),
+    ("broker.session.timeout.ms", DEFAULT),
+    ("replica.lag.time.max.ms", DEFAULT),
+    ("replica.fetch.wait.max.ms", DEFAULT),
+    ("num.network.threads", DEFAULT),
+    ("num.io.threads", DEFAULT),
+    FAST_FILE_DELETION,
+];
 
 const PREFIX: &str = "3 replicas: ";
 
