@@ -298,7 +298,7 @@ def main() -> None:
     parser.add_argument("binary")
     parser.add_argument("bootstrap")
     parser.add_argument("folder", type=Path, help="for the state and the logs of the servers")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the first round")
+    parser.add_argument("--seed", type=int, default=1, help="of the first round")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--parallel", type=int, default=6, help="rounds at a time")
     parser.add_argument("--faults", type=int, default=1, help="kills or further pauses in a round")

@@ -46,7 +46,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     thread::sleep,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 pub(crate) const NEEDS: &[Need] = &[Need::Hosts, Need::Librdkafka];
@@ -163,7 +163,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
             released,
             ..programs.clone()
         };
-        let mut seed = options.seed.unwrap_or_else(clock_seed);
+        let mut seed = options.seed.map_or_else(crate::seed::get, Ok)?;
         let mut left = options.episodes;
 
         while left > 0
@@ -184,13 +184,6 @@ pub fn run(arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-fn clock_seed() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs()
-}
-
 fn record(results: &Path, found: &Run) -> Result<()> {
     let mut file = OpenOptions::new().append(true).create(true).open(results)?;
     if file.metadata()?.len() == 0 {
@@ -207,7 +200,7 @@ pub(crate) fn about(row: &str) -> &'static str {
 
 /// Runs one round, and fails if it finds anything.
 pub(crate) fn check(programs: &Programs, row: &str, episodes: u64) -> Result<()> {
-    let found = round(programs, row, episodes, clock_seed())?;
+    let found = round(programs, row, episodes, crate::seed::get()?)?;
     ensure!(
         found.faults == 0,
         "{} faults of {row} with seed {}; see above",

@@ -14,5 +14,6 @@ pub mod chaos;
 pub mod cross;
 pub mod dist;
 pub mod interop;
+mod seed;
 pub mod steps;
 pub mod workspace;

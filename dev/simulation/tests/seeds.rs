@@ -15,7 +15,10 @@ fn run(arguments: &[&str]) -> (bool, String) {
 
 #[test]
 fn clusters_lose_nothing_whatever_fails() {
-    let (is_kept, output) = run(&["--seeds", "0..96"]);
+    let first: u64 = std::env::var("MAINSTEM_TEST_SEED")
+        .map_or(0, |seed| seed.parse().expect("a seed is a number"));
+    let seeds = format!("{first}..{}", first + 96);
+    let (is_kept, output) = run(&["--seeds", &seeds]);
     println!("{output}");
     assert!(is_kept);
 }

@@ -31,7 +31,7 @@ use std::{
     net::TcpListener,
     process,
     sync::atomic::{AtomicU16, Ordering},
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, Instant},
 };
 
 /// Looks until `look` sees what it waits for.
@@ -63,20 +63,19 @@ pub fn free_port() -> u16 {
         .expect("it looks until there is one")
 }
 
-/// The seed of a test's chances: that of `MAINSTEM_TEST_SEED`, else another each time. It is printed.
+/// Returns and prints the seed for a test's random choices: `MAINSTEM_TEST_SEED`, or a fixed one.
 pub fn seed() -> u64 {
-    let chosen = std::env::var("MAINSTEM_TEST_SEED")
-        .ok()
-        .map(|seed| seed.parse().expect("a seed is a number"));
-    let seed = chosen.unwrap_or_else(|| {
-        SystemTime::UNIX_EPOCH
-            .elapsed()
-            .unwrap()
-            .subsec_nanos()
-            .into()
-    });
+    const DEFAULT: u64 = 1;
+
+    let seed = chosen_seed().unwrap_or(DEFAULT);
     println!("seed {seed}; set MAINSTEM_TEST_SEED to have it again");
     seed
+}
+
+/// Returns `MAINSTEM_TEST_SEED`, for a test that has its own fixed seeds.
+pub fn chosen_seed() -> Option<u64> {
+    let text = std::env::var("MAINSTEM_TEST_SEED").ok()?;
+    Some(text.parse().expect("MAINSTEM_TEST_SEED is a number"))
 }
 
 /// The former name of [`TIMEOUT`].

@@ -1,7 +1,8 @@
 //! Random topologies on a real broker must end with the results of a plain batch computation.
 //!
 //! A seed chooses the operators, the records, the partitions, caches, commits and threads, the guarantee and the group
-//! protocol, and when instances start and stop. `MAINSTEM_TEST_SEED` runs one seed. `MAINSTEM_TEST_MINUTES` runs new seeds for that long.
+//! protocol, and when instances start and stop. `MAINSTEM_TEST_SEED` is the first seed.
+//! `MAINSTEM_TEST_MINUTES` runs further seeds for that long.
 
 mod inputs;
 mod program;
@@ -40,7 +41,10 @@ async fn random_topologies_give_the_results_of_a_batch() {
         return;
     }
 
-    let seeds = number("MAINSTEM_TEST_SEED").map_or(SEEDS_OF_CI.to_vec(), |seed| vec![seed]);
+    let seeds = match testkit::chosen_seed() {
+        Some(first) => (first..).take(SEEDS_OF_CI.len()).collect(),
+        None => SEEDS_OF_CI.to_vec(),
+    };
     // A seed mostly waits for its group, so several run at once.
     let every_third = async |first| {
         for seed in seeds.iter().skip(first).step_by(3) {

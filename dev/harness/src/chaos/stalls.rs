@@ -40,7 +40,7 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     let mut cluster = Cluster::start(programs, SETUP, folder)?;
     let mut epochs = leader_epochs(&cluster)?;
     let mut clients = start_clients(&cluster)?;
-    let mut random = Random::new(super::clock_seed());
+    let mut random = Random::new(crate::seed::get()?);
     let mut faults = Faults::default();
     let started = Instant::now();
     let mut changes = 0;

@@ -20,7 +20,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     thread,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 
 const WRITER: &str = "interop/compaction/Writer.java";
@@ -133,10 +133,7 @@ fn write(session: &Session<'_>) -> Result<StoredLogs> {
     // The cleaner looks when there is nothing yet, and then not again.
     let idle = [&SETTINGS[..], &[("log.cleaner.backoff.ms", "1000000000")]].concat();
     let broker = session.broker_of(Kind::Kafka, "written", &idle)?;
-    let seed = SystemTime::now()
-        .duration_since(UNIX_EPOCH)?
-        .as_secs()
-        .to_string();
+    let seed = crate::seed::get()?.to_string();
     println!("            seed {seed}");
 
     let writer = workspace::root().join(WRITER);

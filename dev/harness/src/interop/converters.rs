@@ -33,10 +33,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
     let mut python = process::command("python3");
     python.arg(workspace::root().join("interop/schemas/converter_cases.py"));
-    python.args([
-        env::var("MAINSTEM_TEST_SEED").as_deref().unwrap_or("1"),
-        CASES,
-    ]);
+    python.args([crate::seed::get()?.to_string().as_str(), CASES]);
     let cases = process::capture(&mut python, b"", CLIENT_TIMEOUT)?.ok()?;
     let mut java = process::command("java");
     let answers = logs.join("answers.jsonl");

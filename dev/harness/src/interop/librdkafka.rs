@@ -23,7 +23,7 @@ use std::{
         mpsc,
     },
     thread,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 /// Most tests mostly wait, so more of them than cores go on at once.
@@ -367,12 +367,9 @@ impl Runner {
 
         // Left alone, the runner takes its seed from the clock, and two that start in the same microsecond make the
         // same topics and groups.
-        static SEED: AtomicU32 = AtomicU32::new(1);
-        let since_1970 = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        let seed =
-            (since_1970.as_secs() as u32 & 0xffff) << 12 | SEED.fetch_add(1, Relaxed) & 0xfff;
+        static RUNS: AtomicU32 = AtomicU32::new(1);
+        let run = RUNS.fetch_add(1, Relaxed) & 0xfff;
+        let seed = (crate::seed::get()? as u32 & 0xffff) << 12 | run;
         runner.env("TEST_SEED", seed.to_string());
         runner.env(
             "TEST_CONSUMER_GROUP_PROTOCOL",

@@ -81,7 +81,7 @@ pub(super) fn run_cases(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_chains(session: &mut Session<'_>) -> Result<()> {
-    chains(session, Kind::Mainstem, &["--seed=1", "--rounds=6"])
+    chains(session, Kind::Mainstem, &["--rounds=6"])
 }
 
 pub(super) fn run_long_chains(session: &mut Session<'_>) -> Result<()> {

@@ -371,7 +371,7 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sql-chains-long",
-        about: "the same with other seeds and more faults, also on Apache Kafka",
+        about: "the same with more seeds and more faults, also on Apache Kafka",
         always: false,
         needs: &[Need::Kafka],
         minutes: 40,

@@ -5,7 +5,7 @@
 //!
 //! | variable | effect |
 //! |---|---|
-//! | `MAINSTEM_TEST_SEED` | runs only this seed, to repeat a failure |
+//! | `MAINSTEM_TEST_SEED` | the first seed, to repeat a failure or to try other histories |
 //! | `MAINSTEM_CASES_FACTOR` | runs so many times more seeds |
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -101,11 +101,15 @@ fn variable(name: &str) -> Option<u64> {
 
 #[test]
 fn no_history_loses_a_committed_record() {
-    if let Some(seed) = variable("MAINSTEM_TEST_SEED") {
-        play(seed);
+    let seeds = SEEDS * variable("MAINSTEM_CASES_FACTOR").unwrap_or(1);
+    if let Some(first) = variable("MAINSTEM_TEST_SEED") {
+        for seed in first..first + seeds {
+            play(seed);
+        }
+        // Only the fixed seeds are known to reach every rare event.
         return;
     }
-    let seeds = SEEDS * variable("MAINSTEM_CASES_FACTOR").unwrap_or(1);
+
     let seen: BTreeSet<_> = (0..seeds).flat_map(play).collect();
     let missing: Vec<_> = MUST_BE_SEEN
         .iter()
