@@ -40,6 +40,7 @@ pub(crate) mod mongodb;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
+mod ports;
 pub(crate) mod postgres_clients;
 pub(crate) mod process;
 mod programs;

@@ -15,6 +15,7 @@
 mod batches;
 mod connection;
 mod node;
+mod ports;
 mod proxy;
 mod requests;
 mod settings;
@@ -23,16 +24,12 @@ mod shortcuts;
 pub use batches::{batch, batch_of, filled, now_ms, tampered, values_in};
 pub use connection::{TIMEOUT, Wire, frame};
 pub use node::TestBroker;
+pub use ports::free_port;
 pub use proxy::{Exchange, Fate, FaultPlan, Proxy};
 pub use requests::{commit_request, fetch_request, produce_request, text};
 pub use settings::check_settings_are_read;
 
-use std::{
-    net::TcpListener,
-    process,
-    sync::atomic::{AtomicU16, Ordering},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// Looks until `look` sees what it waits for.
 #[track_caller]
@@ -45,22 +42,6 @@ pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         assert!(Instant::now() < deadline, "never seen: {what}");
         std::thread::park_timeout(Duration::from_millis(2));
     }
-}
-
-/// A port of this machine that nobody has, and that this process gets only once.
-///
-/// The system gives none of these to outgoing connections, so a node that is away finds its port free when it comes back.
-pub fn free_port() -> u16 {
-    // The ports below are for the nodes of the interop suites, which run beside such tests.
-    const FIRST: u16 = 14_000;
-    const COUNT: u16 = 18_000;
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Tests of several processes begin at different places.
-    let start = (process::id() % 180) as u16 * 100;
-    let next = || FIRST + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
-    std::iter::repeat_with(next)
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .expect("it looks until there is one")
 }
 
 /// Returns and prints the seed for a test's random choices: `MAINSTEM_TEST_SEED`, or a fixed one.

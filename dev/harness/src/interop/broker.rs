@@ -1,5 +1,7 @@
 //! A broker of one node under test: ours or Apache Kafka, from the same settings file.
 
+pub(crate) use super::ports::free_ports;
+
 use super::{
     process::{self, Process},
     provision::{self, Tools},
@@ -9,13 +11,10 @@ use anyhow::{Context, Result, bail, ensure};
 use std::{
     fmt::Write as _,
     fs,
-    net::{Ipv4Addr, TcpListener, TcpStream},
+    net::TcpStream,
     path::{Path, PathBuf},
     process::Command,
-    sync::{
-        OnceLock,
-        atomic::{AtomicU16, Ordering},
-    },
+    sync::OnceLock,
     time::{Duration, Instant},
 };
 
@@ -343,31 +342,6 @@ fn settings(
 /// Others name the controllers of another node in `controller.quorum.bootstrap.servers`.
 fn has_controller(overrides: &[(&str, &str)]) -> bool {
     !overrides.contains(&("process.roles", "broker"))
-}
-
-/// Ports that nobody has, and that this process gets only once. The system gives none of these to outgoing connections, so a broker
-/// that was killed finds its port free when it comes back.
-pub(crate) fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    // The ports above are for `testkit`, whose tests run beside the suites.
-    const FIRST: u16 = 10_000;
-    const COUNT: u16 = 4_000;
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-
-    // Two runs beside each other begin at different places.
-    let start = (std::process::id() % 40) as u16 * 100;
-    let mut ports = [0; N];
-    for port in &mut ports {
-        let mut tried = 0;
-        *port = loop {
-            let port = FIRST + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
-            if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-                break port;
-            }
-            tried += 1;
-            ensure!(tried < COUNT, "no port is free");
-        };
-    }
-    Ok(ports)
 }
 
 fn format(formatter: Kind, libraries: &Path, folder: &Path, options: &[&str]) -> Result<()> {
