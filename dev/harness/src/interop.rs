@@ -59,6 +59,7 @@ mod streams;
 mod suites;
 mod systems;
 mod tools;
+mod watchdog;
 
 use crate::workspace;
 use anyhow::{Result, bail, ensure};
@@ -194,7 +195,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
         let started = Instant::now();
         let mut session = Session::new(&tools, suite.name, options.kind, options.only.as_deref());
         session.against_kafka = options.against_kafka;
-        if let Err(error) = (suite.run)(&mut session) {
+        let outcome = watchdog::watch(suite.name, suite.time_limit(), || (suite.run)(&mut session));
+        if let Err(error) = outcome {
             session.fail("suite", &error);
         }
 

@@ -1,5 +1,6 @@
 //! Programs that we start: never left behind, never waited for without end, their output always kept.
 
+use super::watchdog;
 use crate::steps;
 use anyhow::{Context, Result, bail, ensure};
 use std::{
@@ -8,6 +9,7 @@ use std::{
     io::{Read, Write},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
+    sync::mpsc::{self, Receiver},
     thread,
     time::{Duration, Instant},
 };
@@ -80,23 +82,20 @@ pub(crate) fn capture(command: &mut Command, input: &[u8], timeout: Duration) ->
         .spawn()
         .with_context(|| format!("cannot start {shown}"))?;
     let pipe = child.stdin.take();
-    let mut stdout = child.stdout.take().context("stdout is piped")?;
-    let mut stderr = child.stderr.take().context("stderr is piped")?;
-    thread::scope(|scope| {
-        scope.spawn(move || pipe.map(|mut pipe| pipe.write_all(input)));
-        let stdout = scope.spawn(move || read_all(&mut stdout));
-        let stderr = scope.spawn(move || read_all(&mut stderr));
-        let status = wait(&mut child, timeout);
-        let [stdout, stderr] = [stdout, stderr].map(|reader| reader.join().unwrap_or_default());
-        let status = status.with_context(|| {
-            format!("{shown}\n{}", steps::tail(&format!("{stdout}{stderr}"), 25))
-        })?;
-        Ok(Outcome {
-            shown,
-            status,
-            stdout,
-            stderr,
-        })
+    let input = input.to_vec();
+    thread::spawn(move || pipe.map(|mut pipe| pipe.write_all(&input)));
+    let stdout = read_in_background(child.stdout.take().context("stdout is piped")?);
+    let stderr = read_in_background(child.stderr.take().context("stderr is piped")?);
+
+    let status = wait(&mut child, timeout);
+    let [stdout, stderr] = [stdout, stderr].map(collect_output);
+    let status = status
+        .with_context(|| format!("{shown}\n{}", steps::tail(&format!("{stdout}{stderr}"), 25)))?;
+    Ok(Outcome {
+        shown,
+        status,
+        stdout,
+        stderr,
     })
 }
 
@@ -128,9 +127,27 @@ pub(crate) fn between(
     Ok(())
 }
 
-fn read_all(pipe: &mut impl Read) -> String {
+fn read_in_background(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
+    let (sender, chunks) = mpsc::channel();
+    thread::spawn(move || {
+        let mut buffer = [0; 8192];
+        while let Ok(length @ 1..) = pipe.read(&mut buffer) {
+            if sender.send(buffer[..length].to_vec()).is_err() {
+                break;
+            }
+        }
+    });
+    chunks
+}
+
+/// Returns the output of a program that has ended. A process that it left behind may hold the pipe
+/// open forever, so the wait is limited.
+fn collect_output(chunks: Receiver<Vec<u8>>) -> String {
+    let deadline = Instant::now() + Duration::from_secs(30);
     let mut bytes = Vec::new();
-    let _ = pipe.read_to_end(&mut bytes);
+    while let Ok(chunk) = chunks.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+        bytes.extend_from_slice(&chunk);
+    }
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
@@ -141,6 +158,7 @@ fn wait(child: &mut Child, timeout: Duration) -> Result<ExitStatus> {
             return Ok(status);
         }
         if started.elapsed() > timeout {
+            watchdog::kill_descendants(child.id());
             child.kill()?;
             child.wait()?;
             bail!("did not end within {}", steps::seconds(timeout));

@@ -8,6 +8,7 @@ use super::{
     session::Session, shells, sql, streams, systems, tools,
 };
 use anyhow::Result;
+use std::time::Duration;
 
 pub(super) struct Suite {
     pub(super) name: &'static str,
@@ -20,6 +21,14 @@ pub(super) struct Suite {
     /// Whether it mostly waits.
     pub(super) waits: bool,
     pub(super) run: fn(&mut Session<'_>) -> Result<()>,
+}
+
+impl Suite {
+    /// Returns the time after which the suite counts as hanging. It leaves room to compile the
+    /// tests, and for the timeouts of single programs, whose errors say more.
+    pub(super) fn time_limit(&self) -> Duration {
+        Duration::from_secs(60) * (30 + 2 * self.minutes)
+    }
 }
 
 pub(super) const SUITES: &[Suite] = &[
