@@ -20,9 +20,13 @@ from pathlib import Path
 import long_tier
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
-from measurements import CpuTimer, report
 from nodes import CLUSTER_ID, TIERING, Cluster, login, mainstem
-from servers import HTTP, S3, Settings, running, seaweedfs, until
+from servers import S3, Settings, seaweedfs
+
+from suitekit.measurements import CpuTimer, report
+from suitekit.processes import running
+from suitekit.waiting import until
+from suitekit.web import HTTP
 
 FOLDER, GROUP, MIB, RUNS = Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
 SEGMENT_MIB = 32

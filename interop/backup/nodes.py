@@ -8,7 +8,12 @@ import time
 from pathlib import Path
 from typing import Any
 
-from servers import ACCESS_KEY, SECRET_KEY, Settings, free_ports, http, running, until
+from servers import ACCESS_KEY, SECRET_KEY, Settings
+
+from suitekit.ports import free_ports
+from suitekit.processes import running
+from suitekit.waiting import until
+from suitekit.web import http
 
 BINARY = os.environ["MAINSTEM_BINARY"]
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"

@@ -11,8 +11,10 @@ from pathlib import Path
 from confluent_kafka import Consumer, Producer, TopicPartition
 from nodes import Cluster, login, mainstem
 from run import check
-from servers import S3, TIMEOUT_S, Proxy, seaweedfs, until
+from servers import S3, Proxy, seaweedfs
 from tiering import MIB, Records, doctor, local_start, read, records, write
+
+from suitekit.waiting import TIMEOUT_S, until
 
 NODES = [1, 2, 3]
 # Longer than the timeouts of two requests.

@@ -11,7 +11,6 @@ import sqlite3
 import sys
 import threading
 import time
-import traceback
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -27,7 +26,13 @@ from confluent_kafka import (
     TopicPartition,
 )
 from nodes import BINARY, CLUSTER_ID, TIERING, Cluster, login, mainstem, write_settings
-from servers import S3, Proxy, Worker, free_ports, http, running, seaweedfs, until
+from servers import S3, Proxy, Worker, seaweedfs
+
+from suitekit.checks import run_check
+from suitekit.ports import free_port
+from suitekit.processes import running
+from suitekit.waiting import until
+from suitekit.web import http
 
 
 def read(cluster: Cluster, topic: str, partitions: int = 1) -> list[tuple[int, bytes]]:
@@ -80,7 +85,7 @@ class Platform:
         self.sql = self.serve("sql", "/info", settings)
 
     def serve(self, part: str, probe: str, settings: dict[str, str]) -> str:
-        url = f"http://127.0.0.1:{free_ports(1)[0]}"
+        url = f"http://127.0.0.1:{free_port()}"
         file = write_settings(self.cluster.folder / part / "server.properties", settings | {"listeners": url})
         self.cluster.enter_context(running([BINARY, part, "server", str(file)], file.parent))
         until(part, lambda: http("GET", url + probe)[0] == 200)
@@ -317,12 +322,7 @@ CHECKS = [
 
 
 def check(function: Callable[[Path, S3], None], folder: Path, s3: S3) -> None:
-    name, started, error = function.__name__, time.monotonic(), None
-    try:
-        function(folder / name, s3)
-    except Exception:  # noqa: BLE001 (the other checks go on)
-        error = traceback.format_exc()
-    print(json.dumps({"name": name, "seconds": time.monotonic() - started, "error": error}) + "\n", end="", flush=True)
+    run_check(function.__name__, function, folder / function.__name__, s3)
 
 
 def main(folder: Path, only: list[str]) -> None:

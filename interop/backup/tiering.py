@@ -28,22 +28,18 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from nodes import BINARY, CLUSTER_ID, TIERING, Cluster, login, mainstem
 from run import check
-from servers import (
-    JAVA,
-    S3,
-    TIMEOUT_S,
-    Proxy,
-    Settings,
-    free_ports,
-    http,
-    running,
-    seaweedfs,
-    until,
-)
+from servers import JAVA, S3, Proxy, Settings, seaweedfs
+
+from suitekit.ports import free_ports
+from suitekit.processes import running
+from suitekit.seeds import SEED
+from suitekit.waiting import TIMEOUT_S, until
+from suitekit.web import http
 
 Records = list[tuple[bytes, bytes | None]]
 QUICK = TIERING | {"broker.heartbeat.interval.ms": "200", "broker.session.timeout.ms": "4000"}
 MIB = 1 << 20
+RANDOM = random.Random(SEED)
 
 
 def in_folder(folder: Path) -> Settings:
@@ -51,7 +47,7 @@ def in_folder(folder: Path) -> Settings:
 
 
 def records(count: int) -> Records:
-    return [(b"%d" % it, random.randbytes(10_000)) for it in range(count)]
+    return [(b"%d" % it, RANDOM.randbytes(10_000)) for it in range(count)]
 
 
 def write(cluster: Cluster, topic: str, written: Records) -> Records:

@@ -15,7 +15,6 @@ import sqlite3
 import subprocess
 import sys
 import time
-import traceback
 import urllib.error
 import urllib.request
 from collections.abc import Callable
@@ -23,7 +22,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from servers import HTTP, JAVA, Settings, Worker, free_ports, http, running, until
+from servers import JAVA, Settings, Worker
+
+from suitekit.checks import run_check
+from suitekit.ports import free_port
+from suitekit.processes import running
+from suitekit.waiting import until
+from suitekit.web import HTTP, http
 
 HERE = Path(__file__).parent
 SOURCE = "org.apache.kafka.connect.tools.VerifiableSourceConnector"
@@ -86,7 +91,7 @@ class Workers(contextlib.ExitStack):
     """A group of two of ours, with a login, and Apache Kafka's behind it. Requests go to the one that has joined last."""
 
     def start(self, folder: Path) -> None:
-        self.folder, self.java_url = folder, f"http://127.0.0.1:{free_ports(1)[0]}"
+        self.folder, self.java_url = folder, f"http://127.0.0.1:{free_port()}"
         java = {
             "bootstrap.servers": os.environ["BOOTSTRAP"],
             "listeners": self.java_url,
@@ -264,7 +269,7 @@ def connectors_of_both_workers_have_one_address(workers: Workers) -> None:
 
 
 def a_jar_of_a_third_party_runs_from_command_line_and_console(workers: Workers) -> None:
-    file, port = workers.folder / "cdc.json", free_ports(1)[0]
+    file, port = workers.folder / "cdc.json", free_port()
     file.write_text(json.dumps({"name": "cdc", "config": capture()}))
     workers.command("validate", str(file))
     workers.command("create", str(file))
@@ -461,7 +466,7 @@ def the_cases_of_filter_are_those_of_jayway(_: Workers) -> None:
 
 
 def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) -> None:
-    folder, port = workers.folder, free_ports(1)[0]
+    folder, port = workers.folder, free_port()
     manual = json.loads(
         (HERE / "../../docs/connect/http-source.md")
         .read_text()
@@ -574,20 +579,8 @@ def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) ->
 
 
 def check(function: Callable[[Workers], None], workers: Workers) -> None:
-    started, error = time.monotonic(), None
     if all(part in function.__name__ for part in sys.argv[2:]):
-        try:
-            function(workers)
-        except Exception:  # noqa: BLE001 (the other checks go on)
-            error = traceback.format_exc()
-        line = json.dumps(
-            {
-                "name": function.__name__,
-                "seconds": time.monotonic() - started,
-                "error": error,
-            }
-        )
-        print(f"{line}\n", end="", flush=True)
+        run_check(function.__name__, function, workers)
 
 
 def main(folder: Path) -> None:

@@ -7,10 +7,13 @@ from pathlib import Path
 
 import kubernetes_validate
 import yaml
-from commands import ROOT, contains, eventually, refused, run, same
+from commands import ROOT, contains, refused, same
 from engine import Engine
 from kubelet import NAMESPACE, Kubelet, Manifest
 from pipeline import CONNECTOR, Http, check_pipeline, consume, produce
+
+from suitekit.processes import run
+from suitekit.waiting import eventually
 
 CHART = ROOT / "packaging/helm/mainstem"
 PAGE = (ROOT / "docs/operations/deployment.md").read_text()

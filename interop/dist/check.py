@@ -9,7 +9,7 @@ import os
 import sys
 from pathlib import Path
 
-from commands import run
+from suitekit.processes import run
 
 if os.getpid() != 1:
     sys.exit("run this with: cargo xtask interop deployment dist")

@@ -1,33 +1,11 @@
-"""Runs programs, and waits for their results."""
+"""Assertions about the results of commands."""
 
-import subprocess
-import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_SECONDS = 120
-T = TypeVar("T")
-
-
-def run(*words: str | Path, stdin: str = "", **options: Any) -> str:
-    """Returns the output of a program that must succeed."""
-    done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False, **options)
-    assert done.returncode == 0, f"{' '.join(map(str, words))}: exit {done.returncode}\n{done.stdout}{done.stderr}"
-    return done.stdout
-
-
-def eventually(attempt: Callable[..., T], *arguments: Any) -> T:
-    """Repeats a call until it succeeds."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while True:
-        try:
-            return attempt(*arguments)
-        except (AssertionError, OSError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.3)
 
 
 def refused(reason: str, attempt: Callable[..., object], *arguments: Any) -> None:

@@ -3,9 +3,11 @@
 import json
 from pathlib import Path
 
-from commands import ROOT, contains, run
+from commands import ROOT, contains
 from engine import Container, Engine
 from pipeline import Http, check_pipeline, consume
+
+from suitekit.processes import run
 
 
 def cluster(packages: Path) -> None:

@@ -17,7 +17,10 @@ from pathlib import Path
 from threading import Thread
 from typing import Any
 
-from commands import TIMEOUT_SECONDS, eventually, run
+from commands import TIMEOUT_SECONDS
+
+from suitekit.processes import run
+from suitekit.waiting import eventually
 
 ENTER = 'hostname "$0" && mount -t proc proc "$1/proc" && exec setpriv --no-new-privs unshare --root "$@"'
 

@@ -3,10 +3,12 @@
 import json
 from pathlib import Path
 
-from commands import ROOT, contains, run, same
+from commands import ROOT, contains, same
 from engine import Container, Engine
 from pipeline import Http, consume, produce
 from readme import type_commands
+
+from suitekit.processes import run
 
 BROKER = {
     "NODE_ID": "1",

@@ -5,9 +5,12 @@ import subprocess
 import sys
 from pathlib import Path
 
-from commands import ROOT, eventually, run, same
+from commands import ROOT, same
 from pipeline import Http
 from readme import five_minutes, type_commands
+
+from suitekit.processes import run, start
+from suitekit.waiting import eventually
 
 # A server's settings, and the options with which a tutorial formats its folder.
 TUTORIALS = {"config/server.properties": ["--standalone"], "config/kraft/server.properties": [], "etc/kafka/server.properties": None}
@@ -37,15 +40,14 @@ def unpack(packages: Path) -> None:
     run("tar", "--strip-components=1", "-xf", *packages.glob("*.tar.gz"))
 
 
-def start(program: str, *arguments: str) -> subprocess.Popen[bytes]:
-    with Path(f"{Path(program).name}.log").open("a") as log:
-        return subprocess.Popen([program, *arguments], stdout=log, stderr=log)
+def start_logged(program: str, *arguments: str) -> subprocess.Popen[str]:
+    return start(program, *arguments, log=Path(f"{Path(program).name}.log"))
 
 
 def static(packages: Path) -> None:
     """The archive is the server's whole file system."""
     unpack(packages)
-    start("chroot", ".", "/bin/mainstem", "dev", "--data-dir", "/data")
+    start_logged("chroot", ".", "/bin/mainstem", "dev", "--data-dir", "/data")
     eventually(Http().call, "http://localhost:8088/healthcheck")
     type_commands(Path("bin"), {})
 
@@ -58,7 +60,7 @@ def tutorials(packages: Path) -> None:
         if options is not None:
             cluster = run("bin/kafka-storage.sh", "random-uuid").strip()
             run("bin/kafka-storage.sh", "format", *options, "-t", cluster, "-c", settings)
-        server = start("bin/kafka-server-start.sh", settings)
+        server = start_logged("bin/kafka-server-start.sh", settings)
         eventually(Http().call, "http://localhost:9644/readyz")
         topic = ["--bootstrap-server", "localhost:9092", "--topic", "events"]
         run("bin/kafka-topics.sh", "--create", *topic)
@@ -75,12 +77,12 @@ def tutorials(packages: Path) -> None:
 def other_servers() -> None:
     Path("test.txt").write_text("foo\nbar\n")
     files = [f"config/connect-{name}.properties" for name in ("standalone", "file-source", "file-sink")]
-    worker = start("bin/connect-standalone.sh", *files)
+    worker = start_logged("bin/connect-standalone.sh", *files)
     eventually(lambda: same(Path("test.sink.txt").read_text(), "foo\nbar\n"))
     worker.terminate()
     worker.wait()
-    start("bin/connect-distributed", "etc/kafka/connect-distributed.properties")
-    start("bin/schema-registry-start", "etc/schema-registry/schema-registry.properties")
-    start("bin/ksql-server-start", "etc/ksqldb/ksql-server.properties")
+    start_logged("bin/connect-distributed", "etc/kafka/connect-distributed.properties")
+    start_logged("bin/schema-registry-start", "etc/schema-registry/schema-registry.properties")
+    start_logged("bin/ksql-server-start", "etc/ksqldb/ksql-server.properties")
     for path in ("8083/health", "8081/readyz", "8088/healthcheck"):
         eventually(Http().call, f"http://localhost:{path}")

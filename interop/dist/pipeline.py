@@ -5,8 +5,11 @@ import json
 import ssl
 from urllib import error, request
 
-from commands import contains, eventually, run, same
+from commands import contains, same
 from engine import Container
+
+from suitekit.processes import run
+from suitekit.waiting import eventually
 
 FILE = "/var/lib/mainstem/lines.txt"
 CONNECTOR = {

@@ -11,7 +11,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from commands import ROOT, eventually, run, same
+from commands import ROOT, same
+
+# The workflows run this script without the harness, which sets PYTHONPATH.
+sys.path.append(str(ROOT / "interop/python"))
+
+from suitekit.processes import run
+from suitekit.waiting import eventually
 
 READING_COMMANDS = ("mainstem sql -e", "mainstem consume")
 

@@ -3,7 +3,10 @@
 from functools import cache
 from pathlib import Path
 
-from servers import Platform, refused, run, wait
+from servers import Platform, refused
+
+from suitekit.processes import run
+from suitekit.waiting import until_matches
 
 
 @cache
@@ -84,7 +87,7 @@ def bad_results_cost_their_row(platform: Platform) -> None:
     ]:
         declare(platform, signature)
         assert platform.select(f"SELECT n, {call} FROM pair;") == [[1, None], [2, None]], call
-        wait(platform.sql.log.read_text, expected)
+        until_matches(platform.sql.log.read_text, expected)
     declare(platform, "wears_out() RETURNS INT")
     assert platform.select("SELECT wears_out() FROM pair;") == [[7], [7]]
 
@@ -105,7 +108,7 @@ def limits_fail_their_query(platform: Platform) -> None:
     platform.module("add", platform.assemble("capped", capped))
     platform.execute("CREATE FUNCTION capped() RETURNS INT LANGUAGE WASM AS 'capped';")
     refused("cannot grow", platform.select, "SELECT capped() FROM pair;")
-    wait(lambda: len(platform.values("SEEN")), 2)
+    until_matches(lambda: len(platform.values("SEEN")), 2)
     platform.execute(
         "CREATE AGGREGATE drown(n INT) RETURNS STRING WITH (STATE = STRING, INITIAL = '', ADD = floods());"
     )
@@ -120,7 +123,7 @@ def limits_fail_their_query(platform: Platform) -> None:
     ]:
         refused(fuel, platform.select, query + ";")
     refused(fuel, platform.execute, "INSERT INTO pair VALUES (LEN(floods()));")
-    wait(lambda: platform.sql.send("GET", "/metrics"), "mainstem_wasm_memory_bytes 0\n")
+    until_matches(lambda: platform.sql.send("GET", "/metrics"), "mainstem_wasm_memory_bytes 0\n")
 
 
 def a_test_finds_state_between_rows(platform: Platform) -> None:
@@ -140,20 +143,20 @@ def totals_survive_a_limit_a_kill_and_a_missing_module(platform: Platform) -> No
     platform.execute("""TERMINATE ALL;
         CREATE AGGREGATE slow_sum(n INT) RETURNS INT WITH (STATE = INT, INITIAL = 0, ADD = slow_add);
         CREATE TABLE totals AS SELECT k, COUNT(*) AS c, slow_sum(n) AS n FROM amounts GROUP BY k;""")
-    wait(lambda: bool(platform.values("TOTALS")), True)
+    until_matches(lambda: bool(platform.values("TOTALS")), True)
     platform.produce("amounts", rows[2000:])
     for expected in ["SLOW_ADD: it needs more than mainstem.wasm.fuel", "offset"]:
-        wait(lambda: platform.execute("SHOW QUERIES EXTENDED;"), expected)
+        until_matches(lambda: platform.execute("SHOW QUERIES EXTENDED;"), expected)
     # The worker knows nothing of SQL's functions. A new version must not replace the one in the plan.
     platform.module("delete", "faulty", server=platform.connect)
     platform.module("add", platform.assemble("empty", "(module)"), "--name", "faulty")
     platform.sql.restart("mainstem.wasm.fuel=100000000", "mainstem.wasm.memory.bytes=12000000")
-    wait(lambda: platform.execute("SHOW QUERIES EXTENDED;"), "no module `faulty@")
+    until_matches(lambda: platform.execute("SHOW QUERIES EXTENDED;"), "no module `faulty@")
     platform.module("add", faulty(platform))
     totals = [[key, 2000, sum(row["n"] for row in rows[key::3])] for key in range(3)]
-    wait(lambda: sorted(platform.select("SELECT * FROM totals;")), totals)
+    until_matches(lambda: sorted(platform.select("SELECT * FROM totals;")), totals)
     # An idle instance that has leaked leaves room for other queries.
     declare(platform, "leaks() RETURNS INT")
     platform.execute("CREATE STREAM leaked AS SELECT leaks() AS n FROM pair;")
-    wait(lambda: len(platform.values("LEAKED")), 2)
+    until_matches(lambda: len(platform.values("LEAKED")), 2)
     assert platform.select("SELECT leaks() FROM pair;") == [[101], [101]]

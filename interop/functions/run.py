@@ -1,11 +1,8 @@
 """Runs a set of checks, and prints a line of JSON for each. Arguments: binary, broker, folder, set, and parts of names."""
 
-import json
 import os
 import shutil
 import sys
-import time
-import traceback
 from pathlib import Path
 
 import guests
@@ -13,6 +10,8 @@ import standard
 import templates
 import transforms
 from servers import Platform
+
+from suitekit.checks import run_check
 
 SETS = {
     "checks": [
@@ -42,13 +41,9 @@ def main() -> None:
         platform.sql.restart()
         platform.connect.restart()
         for check in SETS[chosen]:
-            name, began, error = (check.__name__.replace("_", " "), time.monotonic(), None)
+            name = check.__name__.replace("_", " ")
             if not only or any(part in name for part in only[0].split(",")):
-                try:
-                    check(platform)
-                except Exception:  # noqa: BLE001
-                    error = traceback.format_exc()
-                print(json.dumps({"name": name, "seconds": time.monotonic() - began, "error": error}), flush=True)
+                run_check(name, check, platform)
     finally:
         platform.sql.kill()
         platform.connect.kill()

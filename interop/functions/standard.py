@@ -3,7 +3,10 @@
 import random
 
 import duckdb
-from servers import Platform, wait
+from servers import Platform
+
+from suitekit.seeds import SEED
+from suitekit.waiting import until_matches
 
 COLUMNS = "s STRING, n INT, t TIMESTAMP, u TIMESTAMP"
 UNITS = ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND", "MILLISECOND"]
@@ -39,7 +42,7 @@ EXPRESSIONS: list[str | tuple[str, str]] = [
 
 
 def load(platform: Platform, name: str) -> duckdb.DuckDBPyConnection:
-    dice, judge = random.Random(1), duckdb.connect()
+    dice, judge = random.Random(SEED), duckdb.connect()
 
     def row(number: int) -> tuple[int, str, int, int, int]:
         text = "".join(dice.choices("aBé😀7 -.", k=dice.randrange(9)))
@@ -60,7 +63,7 @@ def expressions_equal_duckdbs(platform: Platform) -> None:
     platform.execute(f"""CREATE FUNCTION every({COLUMNS}) RETURNS ARRAY<STRING> RETURN ARRAY[{ours}];
         CREATE STREAM computed AS SELECT ARRAY[{ours}] AS inline, every(s, n, t, u) AS called FROM samples;""")
     expected = judge.execute(f"SELECT [{theirs}], * FROM samples ORDER BY id").fetchall()
-    wait(lambda: len(platform.values("COMPUTED")), len(expected))
+    until_matches(lambda: len(platform.values("COMPUTED")), len(expected))
     for found, (values, *row) in zip(platform.values("COMPUTED"), expected, strict=True):
         for (text, _), *results in zip(pairs, values, found["INLINE"], found["CALLED"], strict=True):
             assert len(set(results)) == 1, (text, row, results)
@@ -73,4 +76,4 @@ def filters_equal_duckdbs(platform: Platform) -> None:
     query = f"SELECT n, {columns} FROM grouped GROUP BY n"
     platform.execute(f"CREATE TABLE filtered AS {query};")
     expected = sorted(map(list, judge.execute(query).fetchall()))
-    wait(lambda: sorted(platform.select("SELECT * FROM filtered;")), expected)
+    until_matches(lambda: sorted(platform.select("SELECT * FROM filtered;")), expected)

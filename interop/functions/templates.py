@@ -8,7 +8,10 @@ import shutil
 import sys
 from pathlib import Path
 
-from servers import Platform, run
+from servers import Platform
+
+from suitekit.processes import run
+from suitekit.seeds import SEED
 
 HERE = Path(__file__).parent
 TEMPLATES = HERE / "../../examples/functions"
@@ -16,15 +19,15 @@ TEMPLATES = HERE / "../../examples/functions"
 
 def check(platform: Platform, language: str, output: str, *build: str) -> None:
     folder = shutil.copytree(TEMPLATES / language, platform.folder / language)
-    run(*build, folder=folder)
+    run(*build, cwd=folder)
     module = folder / output / "cards.wasm"
     run(platform.binary, "sql", "test", TEMPLATES / "test.sql", "--module", module)
     assert platform.module("add", module, server=platform.connect) == hashlib.sha256(module.read_bytes()).hexdigest()
     platform.execute((TEMPLATES / "functions.sql").read_text().replace("CREATE", "CREATE OR REPLACE"))
-    dice = random.Random(1)
+    dice = random.Random(SEED)
     texts = ["".join(dice.choices(dice.choice(["0123456789", "a É😀7"]), k=dice.randrange(20))) for _ in range(500)]
     platform.stream(language, "s STRING", ({"s": text} for text in texts))
-    expected = json.loads(run("node", HERE / "judge.mjs", module, text=json.dumps(texts)))
+    expected = json.loads(run("node", HERE / "judge.mjs", module, stdin=json.dumps(texts)))
     assert platform.select(f"SELECT TRY(luhn(s)), initials(s), add_digits(5, s) FROM {language};") == expected
 
 

@@ -3,7 +3,9 @@
 import json
 
 from guests import faulty
-from servers import Platform, refused, wait
+from servers import Platform, refused
+
+from suitekit.waiting import until_matches
 
 PLUGIN = "/connector-plugins/FileStreamSink/config"
 
@@ -80,9 +82,9 @@ def a_limit_is_never_tolerated(platform: Platform) -> None:
     platform.connect.send(
         "PUT", "/connectors/tolerant/config", sink(platform, "tolerant", step) | {"errors.tolerance": "all"}
     )
-    wait(output.read_text, "1\n3\n")
+    until_matches(output.read_text, "1\n3\n")
     platform.produce("tolerant", [{"n": 4}, {"n": 5}])
-    wait(lambda: platform.connect.send("GET", "/connectors/tolerant/status"), "mainstem.wasm.fuel")
+    until_matches(lambda: platform.connect.send("GET", "/connectors/tolerant/status"), "mainstem.wasm.fuel")
     assert "5" not in output.read_text()
     refused("connector tolerant", lambda: platform.module("delete", version, server=platform.connect))
     platform.connect.send("DELETE", "/connectors/tolerant")

@@ -4,9 +4,9 @@ Both clusters have an authorizer. The old one keeps records for ever, and the ne
 """
 
 import json
+import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -26,6 +26,9 @@ from confluent_kafka.admin import (
     NewTopic,
 )
 
+from suitekit.processes import start, stop
+from suitekit.waiting import attempts
+
 BINARY, OLD, NEW, FOLDER = sys.argv[1:]
 ARGUMENTS = ["--from", OLD, "--to", NEW]
 LOG = Path(FOLDER) / "mirror.log"
@@ -38,10 +41,8 @@ def results(futures: dict[Any, Any]) -> list[Any]:
 
 
 def until(what: str, holds: Callable[[], Any]) -> None:
-    deadline = time.monotonic() + 120
-    while not holds():
-        assert time.monotonic() < deadline, f"{what}: {open_findings()}"
-        time.sleep(0.2)
+    if not any(holds() for _ in attempts()):
+        raise AssertionError(f"{what}: {open_findings()}")
 
 
 def write(topic: str, values: list[bytes], cluster: str = OLD) -> None:
@@ -102,15 +103,12 @@ def open_findings() -> set[str]:
 
 @contextmanager
 def mirror(*words: str) -> Iterator[None]:
-    with (
-        LOG.open("a") as log,
-        subprocess.Popen([BINARY, "mirror", *words, *ARGUMENTS], stdout=log, stderr=log) as process,
-    ):
-        try:
-            yield
-            assert process.poll() is None, "the mirror has ended"
-        finally:
-            process.terminate()
+    process = start(BINARY, "mirror", *words, *ARGUMENTS, log=LOG)
+    try:
+        yield
+        assert process.poll() is None, "the mirror has ended"
+    finally:
+        stop(process, signal.SIGTERM)
 
 
 TOPICS = {

@@ -4,8 +4,9 @@ import argparse
 from contextlib import ExitStack
 from datetime import UTC, datetime
 
-from measurements import CpuTimer, report
 from rig import CHANGES, Broker, ReplicaSet, Worker, until
+
+from suitekit.measurements import CpuTimer, report
 
 KINDS = {
     "stream": "MongoDB's source, stream",

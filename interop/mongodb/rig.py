@@ -1,17 +1,13 @@
 """Replica sets, a broker and workers on loopback. `cargo xtask interop mongodb` sets the variables that name their programs."""
 
-import atexit
 import json
 import os
 import shutil
-import socket
 import subprocess
 import tempfile
-import time
-import urllib.error
-import urllib.request
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Sequence
+from contextlib import ExitStack
+from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -24,6 +20,11 @@ from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import ConnectionFailure, WriteConcernError
 
+from suitekit import waiting
+from suitekit.ports import free_port, is_listening
+from suitekit.processes import kill, peak_memory_mib, start
+from suitekit.web import StatusError, fetch
+
 Json = dict[str, Any]
 PACKAGE = "com.mongodb.kafka.connect."
 JSON = "org.apache.kafka.connect.json.JsonConverter"
@@ -35,23 +36,8 @@ CHANGES = {"change.data.capture.handler": PACKAGE + "sink.cdc.mongodb.ChangeStre
 FREQUENT_NOOPS = "--setParameter=periodicNoopIntervalSecs=1"
 
 
-def until(what: str, is_done: Callable[[], object], seconds: float = 120) -> None:
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        with suppress(OSError, ConnectionFailure, WriteConcernError):
-            if is_done():
-                return
-        time.sleep(0.1)
-    raise AssertionError(f"no {what} after {seconds} s; the logs are in {os.environ['LOGS']}")
-
-
-def free_port() -> int:
-    """It stays bound, so that no other process gets it. A server with SO_REUSEADDR can listen there all the same."""
-    reserved = socket.socket()
-    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reserved.bind(("127.0.0.1", 0))
-    atexit.register(reserved.close)
-    return reserved.getsockname()[1]
+# These errors are usual while a server starts or a replica set elects its primary.
+until = partial(waiting.until, ignoring=(OSError, ConnectionFailure, WriteConcernError))
 
 
 def all_types() -> RawBSONDocument:
@@ -80,16 +66,15 @@ class Server:
     def start(self) -> None:
         if not hasattr(self, "process"):
             self.stack.callback(self.kill)
-        with Path(os.environ["LOGS"], f"{type(self).__name__}-{self.port}.log").open("a") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder)
-        until("open port", lambda: socket.create_connection(("127.0.0.1", self.port)).close() is None)
+        log = Path(os.environ["LOGS"], f"{type(self).__name__}-{self.port}.log")
+        self.process = start(*self.command, log=log, stdin=subprocess.DEVNULL, cwd=self.folder)
+        until(f"open port; see {log}", lambda: is_listening(self.port))
 
     def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
+        kill(self.process)
 
     def peak_mebibytes(self) -> float:
-        return int(Path(f"/proc/{self.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
+        return peak_memory_mib(self.process.pid)
 
     def restart(self) -> None:
         self.kill()
@@ -262,21 +247,13 @@ class Worker(Server):
         until("worker", lambda: self.request("GET", "/connectors") == [])
 
     def request(self, method: str, path: str, body: Json | None = None) -> Json:
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(
-            f"http://{self.address}{path}", data, {"Content-Type": "application/json"}, method=method
-        )
-        deadline = time.monotonic() + 120
-        while True:
+        for _ in waiting.attempts():
             try:
-                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=90) as response:
-                    return json.loads(response.read() or "{}")
-            except urllib.error.HTTPError as error:
-                message = error.read().decode()
-                if error.code != HTTPStatus.CONFLICT or "already exists" in message or time.monotonic() > deadline:
-                    raise OSError(message) from error
-            # The worker is in a rebalance.
-            time.sleep(0.1)
+                return json.loads(fetch(f"http://{self.address}{path}", body, method) or "{}")
+            except StatusError as error:
+                if error.status != HTTPStatus.CONFLICT or "already exists" in str(error):
+                    raise
+        raise TimeoutError(f"{method} {path}: the worker stays in a rebalance")
 
     def create(self, name: str, settings: Json, state: str = "RUNNING") -> None:
         self.request("POST", "/connectors", {"name": name, "config": settings, "initial_state": state})

@@ -9,8 +9,10 @@ import time
 from collections.abc import Callable
 
 import duckdb
-from measurements import cpu_seconds, report
-from servers import POSTGRES, Dev, Server, folder, run, start_postgres, until
+from servers import POSTGRES, Dev, Server, folder, start_postgres, until
+
+from suitekit.measurements import cpu_seconds, report
+from suitekit.processes import run
 
 KEYS = 10_000
 LOOKUPS = [

@@ -4,21 +4,21 @@ import atexit
 import json
 import os
 import shutil
-import signal
-import socket
 import subprocess
 import tempfile
-import time
 import unittest
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
 import psycopg
+
+from suitekit import waiting
+from suitekit.ports import free_port
+from suitekit.processes import run, start
+from suitekit.web import StatusError, fetch
 
 HERE = Path(__file__).parent
 MAINSTEM = os.environ["MAINSTEM"]
@@ -56,56 +56,18 @@ ORDERS = [
 ]
 
 
-def run(*command: object, stdin: str = "", **options: Any) -> str:
-    done = subprocess.run(list(map(str, command)), input=stdin, capture_output=True, text=True, timeout=2 * TIMEOUT, check=False, **options)
-    assert done.returncode == 0, f"{command}: {done.stdout[-1000:]}{done.stderr[-3000:]}"
-    return done.stdout
-
-
-def start(*command: object, **options: Any) -> subprocess.Popen[str]:
-    process = subprocess.Popen(list(map(str, command)), text=True, **options)
-    atexit.register(stop, process)
-    return process
-
-
-def stop(process: subprocess.Popen[str]) -> None:
-    process.send_signal(signal.SIGINT)
-    try:
-        process.wait(30)
-    finally:
-        process.kill()
-
-
 def folder() -> Path:
     path = tempfile.mkdtemp(prefix="postgres-clients-")
     atexit.register(shutil.rmtree, path)
     return Path(path)
 
 
-def free_port() -> int:
-    """The port stays bound, so that no other process gets it. On Linux, a server with SO_REUSEADDR can still listen there."""
-    holder = socket.socket()
-    atexit.register(holder.close)
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    holder.bind(("127.0.0.1", 0))
-    return holder.getsockname()[1]
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline, "the condition did not become true"
-        time.sleep(0.05)
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+until = partial(waiting.until, "a true condition")
 
 
 def metric(url: str, name: str) -> float:
-    with urllib.request.urlopen(url + "/metrics") as response:
-        return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
+    lines = fetch(url + "/metrics").splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
 
 
 @dataclass
@@ -146,9 +108,8 @@ class Dev(Server):
 
     def is_healthy(self) -> bool:
         try:
-            with urllib.request.urlopen(self.addresses["sql"] + "/healthcheck") as response:
-                return json.load(response)["isHealthy"]
-        except urllib.error.HTTPError:
+            return json.loads(fetch(self.addresses["sql"] + "/healthcheck"))["isHealthy"]
+        except StatusError:
             return False
 
     def metric(self, name: str) -> float:

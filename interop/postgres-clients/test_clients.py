@@ -11,7 +11,9 @@ import asyncpg
 import pandas as pd
 import sqlalchemy
 from psycopg.types.json import Jsonb
-from servers import HERE, PACKAGES, Case, Server, folder, run
+from servers import HERE, PACKAGES, Case, Server, folder
+
+from suitekit.processes import run
 
 PARAMETERS = [
     True, -2, 2**20, 2**40, 10**30, 0.1, float("-inf"), "é'", b"\0\xff", date(1, 1, 1), time(1, 2, 3, 4), UUID(int=255),

@@ -1,6 +1,7 @@
 """Runs the same queries on Mainstem and PostgreSQL, and compares values, names, types and error codes.
 
-QUERIES is the number of random queries, and SEED the seed of the first. A failure prints its query.
+QUERIES is the number of random queries, and MAINSTEM_TEST_SEED the seed of the first.
+A failure prints its query.
 """
 
 import json
@@ -18,8 +19,9 @@ from psycopg.pq import DiagnosticField
 from queries import relational, scalar
 from servers import HERE, Dev, start_postgres
 
+from suitekit.seeds import SEED
+
 COUNT = int(os.environ.get("QUERIES", "6000"))
-SEED = int(os.environ.get("SEED", "0"))
 ZONES = ["UTC", "America/New_York", "Asia/Kolkata"]
 NOT_SUPPORTED = b"0A000"
 

@@ -6,19 +6,11 @@ import struct
 import subprocess
 
 import psycopg
-from servers import (
-    MAINSTEM,
-    TIMEOUT,
-    Case,
-    Server,
-    folder,
-    free_port,
-    is_listening,
-    run,
-    start,
-    until,
-)
+from servers import MAINSTEM, TIMEOUT, Case, Server, folder, until
 from test_protocol import message, startup
+
+from suitekit.ports import free_port, is_listening
+from suitekit.processes import run, start
 
 JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"'
 

@@ -3,18 +3,10 @@
 import json
 
 import psycopg
-from servers import (
-    MAINSTEM,
-    Case,
-    Dev,
-    Server,
-    folder,
-    free_port,
-    is_listening,
-    metric,
-    start,
-    until,
-)
+from servers import MAINSTEM, Case, Dev, Server, folder, metric, until
+
+from suitekit.ports import free_port, is_listening
+from suitekit.processes import start
 
 KEYS = 1200
 QUERIES = {

@@ -14,7 +14,9 @@ from functools import cache
 
 import asyncpg
 import psycopg
-from servers import HERE, MAINSTEM, Case, Dev, folder, run, stop, until
+from servers import HERE, MAINSTEM, Case, Dev, folder, until
+
+from suitekit.processes import run, stop
 
 ENDLESS = "SELECT count(*) FROM generate_series(1, 10000) a, generate_series(1, 10000) b, generate_series(1, 10000) c"
 dev = cache(Dev)

@@ -3,21 +3,13 @@
 import json
 import os
 import subprocess
-import urllib.error
-import urllib.request
 from typing import Any
 
-from servers import (
-    PACKAGES,
-    Case,
-    Server,
-    folder,
-    free_port,
-    is_listening,
-    run,
-    start,
-    until,
-)
+from servers import PACKAGES, Case, Server, folder, until
+
+from suitekit.ports import free_port, is_listening
+from suitekit.processes import run, start
+from suitekit.web import fetch
 
 QUERY = {
     "columns": [{"columnType": "BASE_AXIS", "label": "placed", "sqlExpression": "placed", "timeGrain": "P1D"}, "country"],
@@ -42,14 +34,8 @@ class Superset(Case):
         self.headers["Authorization"] = "Bearer " + self.call("security/login", username="admin", password="admin", provider="db")["access_token"]
 
     def call(self, path: str, method: str | None = None, **body: object) -> Any:
-        request = urllib.request.Request(f"http://127.0.0.1:{self.port}/api/v1/{path}", json.dumps(body).encode() if body else None, self.headers, method=method)
-        if body:
-            request.add_header("Content-Type", "application/json")
-        try:
-            with urllib.request.urlopen(request) as response:
-                return json.load(response)
-        except urllib.error.HTTPError as error:
-            raise AssertionError(f"{path}: {error.read()}") from None
+        url = f"http://127.0.0.1:{self.port}/api/v1/{path}"
+        return json.loads(fetch(url, body or None, method, self.headers))
 
     def chart(self, server: Server) -> list[object]:
         database = self.call("database/", database_name=str(server.port), sqlalchemy_uri=server.url)["id"]

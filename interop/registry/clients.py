@@ -8,7 +8,6 @@ import os
 import signal
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -36,7 +35,8 @@ from confluent_kafka.schema_registry.protobuf import (
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-TIMEOUT_S = 180
+from suitekit.waiting import TIMEOUT_S, until
+
 CLIENTS = 20
 ORDER = {"item": "green tea", "count": 3}
 ORDER_FIELDS = [{"name": "item", "type": "string"}, {"name": "count", "type": "int"}]
@@ -56,15 +56,6 @@ def refusal(call: Callable[[], object]) -> tuple[int, int] | None:
     except SchemaRegistryError as error:
         return error.http_status_code, error.error_code
     return None
-
-
-def wait_for(what: str, holds: Callable[[], object]) -> None:
-    """Wait until a condition holds."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not holds():
-        if time.monotonic() > deadline:
-            sys.exit(f"it never happened that {what}")
-        time.sleep(0.05)
 
 
 def connect(url: str) -> SchemaRegistryClient:
@@ -213,7 +204,7 @@ def parts(brokers: str, url: str, connect_url: str, sql_url: str) -> None:
             "value.converter": "io.confluent.connect.avro.AvroConverter",
         }
         post(f"{connect_url}/connectors", {"name": "out", "config": config})
-        wait_for("the sink has written", lambda: file.exists() and "TWICE=6" in file.read_text())
+        until("the sink has written", lambda: file.exists() and "TWICE=6" in file.read_text())
 
 
 def failover(*servers: str) -> None:
@@ -242,12 +233,12 @@ def failover(*servers: str) -> None:
         try:
             # The server with the smallest URL leads in the end.
             leader = min(pids)
-            wait_for("it leads", lambda: "\nmainstem_registry_leader 1" in httpx2.get(f"{leader}/metrics").text)
+            until("it leads", lambda: "\nmainstem_registry_leader 1" in httpx2.get(f"{leader}/metrics").text)
             before = len(answers)
-            wait_for("schemas are registered", lambda: len(answers) >= before + 5 * CLIENTS)
+            until("schemas are registered", lambda: len(answers) >= before + 5 * CLIENTS)
             os.kill(int(pids[leader]), signal.SIGKILL)
             before = len(answers)
-            wait_for("schemas are registered again", lambda: len(answers) >= before + 5 * CLIENTS)
+            until("schemas are registered again", lambda: len(answers) >= before + 5 * CLIENTS)
         finally:
             is_over.set()
         for each in clients:

@@ -11,9 +11,6 @@ import re
 import sqlite3
 import sys
 import threading
-import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -44,6 +41,9 @@ from google.protobuf import (
     message_factory,
 )
 
+from suitekit.waiting import until
+from suitekit.web import StatusError, fetch
+
 CHECK, ADDRESSES, FOLDER = sys.argv[1], json.loads(sys.argv[2]), Path(sys.argv[3])
 KAFKA = {"bootstrap.servers": ADDRESSES["kafka"]}
 REGISTRY = SchemaRegistryClient({"url": ADDRESSES["registry"]})
@@ -62,21 +62,10 @@ Serializer = Callable[[Any, SerializationContext], bytes]
 
 
 def call(url: str, body: Row | None = None, method: str | None = None) -> Any:
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
     try:
-        with urllib.request.urlopen(request, timeout=TIMEOUT_SECONDS) as response:
-            return json.load(response)
-    except urllib.error.HTTPError as error:
-        raise AssertionError(f"{url}: {error.read().decode()}") from None
-
-
-def until(what: str, look: Callable[[], Any]) -> Any:
-    end = time.monotonic() + TIMEOUT_SECONDS
-    while not (found := look()):
-        assert time.monotonic() < end, f"waited in vain for {what}"
-        time.sleep(0.05)
-    return found
+        return json.loads(fetch(url, body, method))
+    except StatusError as error:
+        raise AssertionError(f"{url}: {error}") from None
 
 
 def sql(text: str, path: str = "ksql") -> Any:

@@ -7,19 +7,21 @@ queries run, while they are paused, and while a server is killed. The last recor
 import argparse
 import json
 import random
-import socket
 import sqlite3
 import subprocess
 import sys
 import time
-import urllib.error
-import urllib.request
 import uuid
 from collections import Counter
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+
+from suitekit.ports import free_port
+from suitekit.processes import kill, start
+from suitekit.seeds import SEED
+from suitekit.waiting import until, until_clear
+from suitekit.web import StatusError, fetch
 
 KEYS = [f"key{number}" for number in range(7)]
 HOUR = 3_600_000
@@ -31,49 +33,30 @@ TIMEOUT = 120
 EXIT_CONNECTION = 3
 
 
-def wait(obstacle: Callable[[], str | None]) -> None:
-    """Waits until a function names no obstacle."""
-    began = time.monotonic()
-    while found := obstacle():
-        waited = time.monotonic() - began
-        if waited > TIMEOUT:
-            raise AssertionError(found)
-        time.sleep(0.2 + waited / 10)
-
-
 class Server:
     def __init__(self, command: list[str], folder: Path) -> None:
         self.command, self.folder = command, folder
         folder.mkdir(parents=True)
 
     def start(self, state: str = "state") -> None:
-        # The port stays bound until the server listens there, so that no other process gets it.
-        with socket.socket() as reserved:
-            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            reserved.bind(("127.0.0.1", 0))
-            self.url = f"http://127.0.0.1:{reserved.getsockname()[1]}"
-            own = [f"--override=listeners={self.url}", f"--override=ksql.streams.state.dir={self.folder / state}"]
-            log = self.folder / "server.log"
-            with log.open("a") as output:
-                self.process = subprocess.Popen(self.command + own, stdout=output, stderr=output)
-            wait(lambda: None if f"SQL is ready at {self.url}" in log.read_text() else f"no start in {log}")
+        self.url = f"http://127.0.0.1:{free_port()}"
+        own = [f"--override=listeners={self.url}", f"--override=ksql.streams.state.dir={self.folder / state}"]
+        log = self.folder / "server.log"
+        self.process = start(*self.command, *own, log=log)
+        until(f"start in {log}", lambda: f"SQL is ready at {self.url}" in log.read_text())
 
     def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
+        kill(self.process)
 
     def execute(self, statement: str) -> list[Any]:
-        body = json.dumps({"ksql": statement}).encode()
-        request = urllib.request.Request(self.url + "/ksql", body, {"Content-Type": "application/json"})
         try:
-            with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
-                return json.load(response)
-        except urllib.error.HTTPError as error:
-            raise AssertionError(f"{statement}: {error.read().decode()}") from error
+            return json.loads(fetch(self.url + "/ksql", {"ksql": statement}))
+        except StatusError as error:
+            raise AssertionError(f"{statement}: {error}") from error
 
     def metrics(self, text: str) -> list[str]:
-        with urllib.request.urlopen(self.url + "/metrics", timeout=TIMEOUT) as response:
-            return [line for line in response.read().decode().splitlines() if text in line and line[0] != "#"]
+        lines = fetch(self.url + "/metrics").splitlines()
+        return [line for line in lines if text in line and line[0] != "#"]
 
 
 class Chain:
@@ -268,13 +251,13 @@ class Round:
         self.load()
         self.servers[0].execute("".join(chain.statements[3:]))
         for fault in [*dice.sample(["load", "pause"], 2), *dice.choices(["kill", "kill", "pause"], k=self.options.faults)]:
-            wait(self.starting)
+            until_clear(self.starting)
             self.disturb(fault)
         closing = [(key, key, 0, CLOSING) for key in KEYS]
         self.produce({"a": closing, "b": closing})
         expected = Counter(chain.sqlite.execute(chain.batch))
         assert expected, "the batch computation has no rows"
-        wait(lambda: self.difference(expected))
+        until_clear(lambda: self.difference(expected))
         late = [line for server in self.servers for line in server.metrics('reason="late"') if line[-2:] != " 0"]
         assert not late, late
         return expected.total()
@@ -298,7 +281,7 @@ def main() -> None:
     parser.add_argument("binary")
     parser.add_argument("bootstrap")
     parser.add_argument("folder", type=Path, help="for the state and the logs of the servers")
-    parser.add_argument("--seed", type=int, default=1, help="of the first round")
+    parser.add_argument("--seed", type=int, default=SEED, help="of the first round")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--parallel", type=int, default=6, help="rounds at a time")
     parser.add_argument("--faults", type=int, default=1, help="kills or further pauses in a round")

@@ -6,7 +6,6 @@ import random
 import re
 import subprocess
 import time
-import urllib.request
 import uuid
 from collections import Counter
 from datetime import datetime, timedelta
@@ -15,7 +14,11 @@ from pathlib import Path
 from typing import Any
 
 import duckdb
-from chains import CLOSING, END, HOUR, START, TIMEOUT, Server, wait
+from chains import CLOSING, END, HOUR, START, TIMEOUT, Server
+
+from suitekit.seeds import SEED
+from suitekit.waiting import until_clear
+from suitekit.web import fetch
 
 # The timestamp of a record is so much later than the time of its event.
 ARRIVAL_DELAY = 3000
@@ -113,10 +116,8 @@ class Market:
 
 
 def pull(server: Server, query: str) -> list[Any]:
-    headers = {"Content-Type": "application/json", "Accept": "application/json"}
-    request = urllib.request.Request(server.url + "/query-stream", json.dumps({"sql": query}).encode(), headers)
-    with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
-        return json.load(response)[1:]
+    response = fetch(server.url + "/query-stream", {"sql": query}, headers={"Accept": "application/json"})
+    return json.loads(response)[1:]
 
 
 def compare(server: Server, database: duckdb.DuckDBPyConnection, block: str, start: int) -> None:
@@ -135,7 +136,7 @@ def compare(server: Server, database: duckdb.DuckDBPyConnection, block: str, sta
             return f"{name}: {len(missing)} rows are missing, {missing[:3]}, and {len(wrong)} are wrong, {wrong[:3]}"
         return None
 
-    wait(difference)
+    until_clear(difference)
     print(f"{name}: {expected.total()} rows agree", flush=True)
 
 
@@ -165,7 +166,7 @@ def run(options: argparse.Namespace, servers: list[Server]) -> None:
         return None if counts == {len(blocks)} else f"of {len(blocks)} queries, {counts} run"
 
     for kill in range(options.kills):
-        wait(starting)
+        until_clear(starting)
         market.write_events()
         # The moment of the fault.
         time.sleep(market.dice.random())
@@ -186,7 +187,7 @@ def main() -> None:
     parser.add_argument("bootstrap")
     parser.add_argument("folder", type=Path, help="for the state and the logs of the servers")
     parser.add_argument("--queries", type=Path, default=Path(__file__).with_suffix(".sql"))
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=SEED)
     parser.add_argument("--events", type=int, default=500, help="at the start, and before and after each kill")
     parser.add_argument("--kills", type=int, default=1, help="every second one loses the state on disk")
     parser.add_argument("--start", type=int, help="the time of the first event in ms, two to six days ago")

@@ -24,10 +24,15 @@ from azure.storage.blob import BlobServiceClient, generate_container_sas
 from moto import settings as moto_settings
 from moto.server import DomainDispatcherApplication, create_backend_app
 from run import check
-from servers import Proxy, Settings, Worker, free_ports, http, running, until
+from servers import Proxy, Settings, Worker
 from topics import consume, create, produce
 from werkzeug import Request, Response
 from werkzeug.serving import make_server
+
+from suitekit.ports import free_ports
+from suitekit.processes import running
+from suitekit.waiting import until
+from suitekit.web import http
 
 FOLDER = Path(sys.argv[2])
 BYTES = {

@@ -15,7 +15,10 @@ from pathlib import Path
 import pyarrow.parquet as pq
 import topics
 from formats import PLAIN_JSON, same, source, values
-from servers import S3, Folder, Hdfs, Proxy, Settings, Worker, firestore, http, until
+from servers import S3, Folder, Hdfs, Proxy, Settings, Worker, firestore
+
+from suitekit.waiting import until
+from suitekit.web import http
 
 PARTITIONS = 3
 MAX_MEMORY_MIB = 400

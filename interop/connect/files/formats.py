@@ -17,7 +17,9 @@ import fastavro
 import pyarrow as pa
 import pyarrow.parquet as pq
 import topics
-from servers import Folder, Settings, Worker, until
+from servers import Folder, Settings, Worker
+
+from suitekit.waiting import until
 
 Row = dict[str, Any]
 PLAIN_JSON = {

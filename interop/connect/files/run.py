@@ -6,11 +6,8 @@ The environment has MAINSTEM_BINARY, BOOTSTRAP and SEAWEEDFS, and for the long s
 """
 
 import contextlib
-import json
 import os
 import sys
-import time
-import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -20,6 +17,8 @@ import formats
 import tables
 import warehouse
 from servers import Folder, Worker, mini_dfs, seaweedfs
+
+from suitekit.checks import run_check
 
 ON_EACH_STORE = [formats.binary_files_of_others, formats.text_files_are_read_and_moved, formats.sinks_write_what_others_read]
 ON_S3 = [tables.a_role_that_may_only_write, formats.wrong_keys_and_buckets_are_named, formats.any_key_works_or_is_named]
@@ -41,14 +40,9 @@ ON_A_FOLDER = [
 
 def check(function: Callable[..., None], *arguments: object) -> None:
     stores = [it.name for it in arguments if isinstance(it, Folder)]
-    name, started, error = (" ".join([function.__name__, *stores]), time.monotonic(), None)
+    name = " ".join([function.__name__, *stores])
     if all(part in name for part in sys.argv[3:]):
-        try:
-            function(*arguments)
-        except Exception:  # noqa: BLE001 (the other checks go on)
-            error = traceback.format_exc()
-        line = json.dumps({"name": name, "seconds": time.monotonic() - started, "error": error})
-        print(f"{line}\n", end="", flush=True)
+        run_check(name, function, *arguments)
 
 
 def check_all(functions: list[Callable[..., None]], worker: Worker, store: Folder) -> None:

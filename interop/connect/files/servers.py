@@ -7,75 +7,29 @@ import os
 import select
 import socket
 import socketserver
-import subprocess
-import sys
 import threading
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
+from suitekit.ports import free_port, free_ports
+from suitekit.processes import peak_memory_mib, running
+from suitekit.waiting import until
+from suitekit.web import http
+
 Settings = dict[str, str]
-TIMEOUT_S = 180
 ACCESS_KEY, SECRET_KEY = "tester", "secret-of-the-tests"
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-RESERVED: list[socket.socket] = []
-
-
-def free_ports(count: int) -> list[int]:
-    """On Linux they stay bound, so that no other process gets one before its server starts, or between two starts.
-
-    A server with SO_REUSEADDR can listen there all the same.
-    """
-    sockets = [socket.socket() for _ in range(count)]
-    for it in sockets:
-        it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        it.bind(("127.0.0.1", 0))
-    if sys.platform == "linux":
-        RESERVED.extend(sockets)
-    return [it.getsockname()[1] for it in sockets]
-
-
-def until(what: str, is_done: Callable[[], object], timeout_s: float = TIMEOUT_S) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not is_done():
-        assert time.monotonic() < deadline, f"no {what} within {timeout_s} seconds"
-        time.sleep(0.2)
-
-
-def http(method: str, url: str, body: bytes | Iterator[bytes] | None = None) -> tuple[int, bytes]:
-    """Returns the status, which is 0 if the server is not there, and the body."""
-    headers = {"Content-Type": "application/json"} if body else {}
-    try:
-        with HTTP.open(urllib.request.Request(url, body, headers, method=method), timeout=100) as response:
-            return response.status, response.read()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read()
-    except OSError:
-        return 0, b""
-
-
-@contextlib.contextmanager
-def running(command: list[str], folder: Path) -> Iterator[subprocess.Popen[bytes]]:
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "log").open("ab") as log:
-        process = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
-        try:
-            yield process
-        finally:
-            process.kill()
-            process.wait()
 
 
 class Worker(contextlib.ExitStack):
     def __init__(self, folder: Path, settings: Settings) -> None:
         super().__init__()
-        self.folder, self.url = folder, f"http://127.0.0.1:{free_ports(1)[0]}"
+        self.folder, self.url = folder, f"http://127.0.0.1:{free_port()}"
         folder.mkdir(parents=True, exist_ok=True)
         common = {
             "bootstrap.servers": os.environ["BOOTSTRAP"],
@@ -113,7 +67,7 @@ class Worker(contextlib.ExitStack):
         return json.loads(http("GET", f"{self.url}/connectors/{name}/status")[1]).get("tasks", [])
 
     def peak_memory_mib(self) -> int:
-        return int(Path(f"/proc/{self.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024
+        return int(peak_memory_mib(self.process.pid))
 
 
 class Folder:

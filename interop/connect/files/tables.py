@@ -29,7 +29,9 @@ from formats import (
     values,
 )
 from pyarrow import orc
-from servers import S3, Folder, Settings, Worker, until
+from servers import S3, Folder, Settings, Worker
+
+from suitekit.waiting import until
 
 
 def start(worker: Worker, store: Folder, topic: str, files: dict[str, bytes], settings: Settings) -> None:

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 
 from confluent_kafka import Consumer, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from servers import TIMEOUT_S
+
+from suitekit.waiting import TIMEOUT_S
 
 CLIENT = {"bootstrap.servers": os.environ["BOOTSTRAP"]}
 

@@ -12,8 +12,11 @@ from pathlib import Path
 import topics
 from faults import ROOT, group
 from formats import PLAIN_JSON
-from servers import JAVA, Hdfs, Worker, firestore, running, until
+from servers import JAVA, Hdfs, Worker, firestore
 from tables import expect, start
+
+from suitekit.processes import running
+from suitekit.waiting import until
 
 ORDERS, LINES = 1500, 3000
 TEXT_CODECS = ["snappy", "lz4", "bzip2", "deflate", "gzip"]

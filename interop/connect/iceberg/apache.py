@@ -8,8 +8,12 @@ from pathlib import Path
 from pyiceberg.schema import index_by_name
 from pyiceberg.table import StaticTable
 from readers import plain
-from servers import JAVA, Settings, free_ports, running, until
+from servers import JAVA, Settings
 from stage import Stage
+
+from suitekit.ports import free_port
+from suitekit.processes import running
+from suitekit.waiting import until
 
 OURS = [os.environ["MAINSTEM_BINARY"], "connect", "run"]
 CLASSES = os.pathsep.join([os.environ["CONNECT_CLASSES"], os.environ["ICEBERG_CLASSES"]])
@@ -22,11 +26,11 @@ Fields = dict[str, object]
 
 def standalone(
     stage: Stage, folder: Path, command: list[str], sinks: list[Settings]
-) -> AbstractContextManager[subprocess.Popen[bytes]]:
+) -> AbstractContextManager[subprocess.Popen[str]]:
     """Starts a worker whose warehouse is its folder."""
     worker = {
         "bootstrap.servers": stage.address,
-        "listeners": f"http://127.0.0.1:{free_ports(1)[0]}",
+        "listeners": f"http://127.0.0.1:{free_port()}",
         "offset.storage.file.filename": "offsets",
         "plugin.discovery": "service_load",
         # Without records, Apache's task reads its control topic only this often.

@@ -15,8 +15,13 @@ from decimal import Decimal
 import psycopg
 from psycopg.rows import dict_row
 from readers import EPOCH, catalog_of, compare, ids
-from servers import Settings, free_ports, until
+from servers import Settings
 from stage import Stage
+
+from suitekit.ports import free_ports
+from suitekit.processes import start, stop
+from suitekit.seeds import SEED
+from suitekit.waiting import until
 
 POSTGRES = "/usr/lib/postgresql/15/bin"
 TABLE = """CREATE TABLE items (id int PRIMARY KEY, n int DEFAULT 7, label text, price numeric(12, 2), ratio float8, born date,
@@ -62,13 +67,13 @@ def postgres() -> Iterator[psycopg.Connection]:
             "-F",
             "--wal_level=logical",
         ]
-        with subprocess.Popen(command, cwd=data, user=user, stderr=subprocess.DEVNULL) as server:
-            try:
-                until("PostgreSQL", lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
-                with psycopg.connect(url, autocommit=True, row_factory=dict_row, prepare_threshold=None) as database:
-                    yield database
-            finally:
-                server.send_signal(signal.SIGQUIT)
+        server = start(*command, cwd=data, user=user, stderr=subprocess.DEVNULL)
+        try:
+            until("PostgreSQL", lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
+            with psycopg.connect(url, autocommit=True, row_factory=dict_row, prepare_threshold=None) as database:
+                yield database
+        finally:
+            stop(server, signal.SIGQUIT)
 
 
 def source(database: psycopg.Connection, prefix: str) -> Settings:
@@ -125,9 +130,8 @@ def await_marks(stage: Stage, database: psycopg.Connection, step: int) -> None:
 
 
 def three_readers_return_the_rows_of_postgres(stage: Stage, steps: int) -> None:
-    seed = int(os.environ.get("MAINSTEM_TEST_SEED", random.randrange(10**9)))
-    print(f"figure: MAINSTEM_TEST_SEED={seed}", file=sys.stderr)
-    chance = random.Random(seed)
+    print(f"figure: MAINSTEM_TEST_SEED={SEED}", file=sys.stderr)
+    chance = random.Random(SEED)
     with postgres() as database:
         database.execute(TABLE)
         write_randomly(database, chance)

@@ -12,17 +12,12 @@ from pyiceberg.table.metadata import new_table_metadata
 from pyiceberg.table.sorting import UNSORTED_SORT_ORDER
 from pyiceberg.table.update import update_table_metadata
 from readers import catalog_of, ids
-from servers import (
-    ACCESS_KEY,
-    SECRET_KEY,
-    Proxy,
-    Settings,
-    free_ports,
-    http,
-    seaweedfs,
-    until,
-)
+from servers import ACCESS_KEY, SECRET_KEY, Proxy, Settings, seaweedfs
 from stage import Stage
+
+from suitekit.ports import free_ports
+from suitekit.waiting import until
+from suitekit.web import http
 
 
 class FlakyCatalog(ThreadingHTTPServer):

@@ -3,8 +3,10 @@
 import psycopg
 from capture import postgres, source
 from readers import rows
-from servers import http, until
 from stage import Stage
+
+from suitekit.waiting import until
+from suitekit.web import http
 
 LARGE = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 300))"
 TRANSFORM = {

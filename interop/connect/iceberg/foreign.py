@@ -5,8 +5,10 @@ import random
 
 from pyarrow import parquet
 from readers import Rows, catalog_of, compare, ids, java
-from servers import until
 from stage import Stage
+
+from suitekit.seeds import SEED
+from suitekit.waiting import until
 
 UUID = "f0112233-4455-6677-8899-aabbccddeeff"
 # Each column has its type, its value in JSON, and what `plain` makes of the stored value.
@@ -84,7 +86,7 @@ def copied_row_groups_keep_their_rows_and_bounds(stage: Stage) -> None:
     create(stage, "spliced", 2, [], "--set=iceberg.tables.write-props.write.parquet.compression-codec=uncompressed")
     catalog, wanted = catalog_of(stage.worker), []
     for step in [3, 0, 7, 1, 6, 2, 5, 4]:
-        own = {"id": step, "step": step or None, "small": f"{step - 4}.50", "text": str(step) + random.randbytes(600_000).hex()}
+        own = {"id": step, "step": step or None, "small": f"{step - 4}.50", "text": str(step) + random.Random(SEED + step).randbytes(600_000).hex()}
         stage.produce("spliced", [{field: it[1] for field, it in COLUMNS.items()} | own])
         wanted.append(STORED | own)
         until("the row", lambda: len(ids(catalog, "kafka.spliced")) == len(wanted))

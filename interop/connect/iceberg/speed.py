@@ -7,9 +7,11 @@ import subprocess
 from pathlib import Path
 
 from apache import APACHE, OURS, standalone
-from measurements import CpuTimer, report
-from servers import Settings, until
+from servers import Settings
 from stage import Stage
+
+from suitekit.measurements import CpuTimer, report
+from suitekit.waiting import until
 
 COMMANDS = {"mainstem": OURS, "peer": APACHE}
 MODES: dict[str, Settings] = {

@@ -3,14 +3,17 @@
 import contextlib
 import json
 import os
-import socket
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from servers import TIMEOUT_S, Settings, Worker, free_ports, running, until
+from servers import Settings, Worker
+
+from suitekit.ports import free_port, free_ports, is_listening
+from suitekit.processes import running
+from suitekit.waiting import TIMEOUT_S, until
 
 
 class Stage(contextlib.ExitStack):
@@ -31,17 +34,13 @@ class Stage(contextlib.ExitStack):
         self.worker = self.enter_context(Worker(self.folder / "worker", settings))
 
     def restart_broker(self) -> None:
-        def is_listening() -> bool:
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", self.port)) == 0
-
         self.broker.close()
         settings = [f"listeners=PLAINTEXT://{self.address}", "log.dirs=data", "num.partitions=3"]
         settings += ["group.min.session.timeout.ms=1000", "group.initial.rebalance.delay.ms=0"]
-        settings += [f"mainstem.admin.listener=127.0.0.1:{free_ports(1)[0]}"]
+        settings += [f"mainstem.admin.listener=127.0.0.1:{free_port()}"]
         command = [os.environ["MAINSTEM_BINARY"], "server", *(f"--override={it}" for it in settings)]
         self.broker.enter_context(running(command, self.folder / "broker"))
-        until("broker", is_listening)
+        until("broker", lambda: is_listening(self.port))
 
     def create_topic(self, name: str, partitions: int) -> None:
         admin = AdminClient({"bootstrap.servers": self.address})

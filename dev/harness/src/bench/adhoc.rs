@@ -5,7 +5,7 @@ use super::{
     script,
 };
 use crate::interop::{
-    broker, postgres_clients,
+    broker, postgres_clients, process,
     provision::{self, Need},
     sql_peers::{self, DUCKDB},
 };
@@ -19,7 +19,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 
     let mut python = postgres_clients::python(&tools);
     python
-        .env("PYTHONPATH", std::env::join_paths([clients, duckdb])?)
+        .env("PYTHONPATH", process::python_path([clients, duckdb]))
         .arg("bench.py")
         .args(arguments);
 

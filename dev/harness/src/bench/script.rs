@@ -1,29 +1,16 @@
-//! Runs a benchmark that is written in Python. It prints its values with `interop/bench/measurements.py`.
+//! Runs a benchmark that is written in Python. It prints its values with `suitekit.measurements`.
 
 use super::results::{Results, Row, Side};
-use crate::workspace;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::{
-    env,
     io::{BufRead, BufReader},
     process::{Command, Stdio},
 };
 
 /// Adds the script's values to the results as they come, and passes its other output on.
 pub(super) fn run(python: &mut Command, results: &mut Results) -> Result<()> {
-    let path = python
-        .get_envs()
-        .find_map(|(name, value)| value.filter(|_| name == "PYTHONPATH"));
-    let modules = path
-        .into_iter()
-        .flat_map(env::split_paths)
-        .chain([workspace::root().join("interop/bench")]);
-    let modules = env::join_paths(modules)?;
-    let mut child = python
-        .env("PYTHONPATH", modules)
-        .stdout(Stdio::piped())
-        .spawn()?;
+    let mut child = python.stdout(Stdio::piped()).spawn()?;
 
     for line in BufReader::new(child.stdout.take().context("stdout is piped")?).lines() {
         let line = line?;

@@ -47,7 +47,7 @@ pub(crate) fn script(tools: &Tools, name: &str, folder: &Path) -> Result<Command
         .arg(interop.join("backup").join(name))
         .arg(folder);
     python
-        .env("PYTHONPATH", std::env::join_paths(modules)?)
+        .env("PYTHONPATH", process::python_path(modules))
         .env("MAINSTEM_BINARY", broker::binary());
     python
         .env("SEAWEEDFS", tools.root.join(SEAWEEDFS))

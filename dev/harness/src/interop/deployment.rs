@@ -100,10 +100,10 @@ pub(super) fn run_checks(session: &mut Session<'_>, checks: &[Check], packages: 
             .arg("-B")
             .arg(workspace::root().join("interop/dist/check.py"))
             .arg(function);
-        python
-            .arg(packages)
-            .arg(&programs)
-            .env("PYTHONPATH", python_packages(session.tools));
+        python.arg(packages).arg(&programs).env(
+            "PYTHONPATH",
+            process::python_path([python_packages(session.tools)]),
+        );
         let folder = session.folder(function);
         session.check(name, || {
             process::capture(python.current_dir(empty_folder(folder)?), b"", TIMEOUT)?

@@ -108,12 +108,12 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
     python
         .env(
             "PYTHONPATH",
-            std::env::join_paths([
+            process::python_path([
                 libraries(tools),
                 tools.python_packages(),
                 tools.firebase_packages(),
                 tools.root.join("cloud-emulators"),
-            ])?,
+            ]),
         )
         .env("MAINSTEM_BINARY", broker::binary())
         .env("BOOTSTRAP", &broker.address)

@@ -61,9 +61,10 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
         .arg(session.folder("servers"))
         .arg(set)
         .args(session.only);
-    python
-        .env("PATH", env::join_paths(path)?)
-        .env("PYTHONPATH", files::libraries(tools));
+    python.env("PATH", env::join_paths(path)?).env(
+        "PYTHONPATH",
+        process::python_path([files::libraries(tools)]),
+    );
 
     if let Some(go) = provision::go(tools)? {
         python.env("GO", go);

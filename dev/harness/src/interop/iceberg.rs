@@ -76,7 +76,7 @@ pub(crate) fn script(tools: &Tools, name: &str) -> Result<Command> {
     let mut python = process::command("python3");
     python.arg("-B").arg(scripts.join("iceberg").join(name));
     python
-        .env("PYTHONPATH", std::env::join_paths(modules)?)
+        .env("PYTHONPATH", process::python_path(modules))
         .env("MAINSTEM_BINARY", broker::binary())
         .env("ICEBERG_CLASSES", tools.root.join("iceberg/libs/*"))
         .env("CONNECT_CLASSES", tools.connect_libraries().join("*"))

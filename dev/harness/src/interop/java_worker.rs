@@ -56,7 +56,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     python
         .env(
             "PYTHONPATH",
-            env::join_paths([scripts.join("files"), datasette])?,
+            process::python_path([scripts.join("files"), datasette]),
         )
         .env("RUNTIME", session.tools.root.join("connect"))
         .env("PLUGINS", jars.join("libs"));

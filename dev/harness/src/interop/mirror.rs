@@ -87,7 +87,7 @@ pub(super) fn run_move(session: &mut Session<'_>) -> Result<()> {
         .arg(session.logs()?);
     python.env(
         "PYTHONPATH",
-        session.tools.registry_clients().join("python"),
+        process::python_path([session.tools.registry_clients().join("python")]),
     );
     session.check(
         "a move is safe only with all records, offsets, settings and ACLs",

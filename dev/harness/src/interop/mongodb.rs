@@ -116,7 +116,7 @@ fn install(tools: &Tools) -> Result<Option<Environment>> {
         ("LOGS", tools.logs("mongodb")?.into()),
         (
             "PYTHONPATH",
-            std::env::join_paths([packages, tools.python_packages()])?,
+            process::python_path([packages, tools.python_packages()]),
         ),
     ]))
 }

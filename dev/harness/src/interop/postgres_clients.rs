@@ -85,9 +85,10 @@ pub(crate) fn python(tools: &Tools) -> Command {
         .arg("-B")
         .current_dir(scripts())
         .env("MAINSTEM", broker::binary());
-    python
-        .env("PACKAGES", packages(tools))
-        .env("PYTHONPATH", packages(tools).join("python"));
+    python.env("PACKAGES", packages(tools)).env(
+        "PYTHONPATH",
+        process::python_path([packages(tools).join("python")]),
+    );
     python
 }
 

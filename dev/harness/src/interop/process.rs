@@ -1,10 +1,10 @@
 //! Programs that we start: never left behind, never waited for without end, their output always kept.
 
 use super::watchdog;
-use crate::steps;
+use crate::{steps, workspace};
 use anyhow::{Context, Result, bail, ensure};
 use std::{
-    ffi::OsStr,
+    ffi::{OsStr, OsString},
     fs::{self, File},
     io::{Read, Write},
     path::{Path, PathBuf},
@@ -25,7 +25,19 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
         .stdin(Stdio::null());
     // `.cargo/config.toml` sets it for the compiler, but databases and DuckDB would read it, too.
     command.env_remove("MALLOC_CONF");
+    // Python would write caches into the checkout.
+    command.env("PYTHONDONTWRITEBYTECODE", "1");
     command
+}
+
+/// Returns a `PYTHONPATH` with these folders and with `suitekit`, the helpers of all scripts.
+pub(crate) fn python_path(folders: impl IntoIterator<Item = PathBuf>) -> OsString {
+    let mut path = workspace::root().join("interop/python").into_os_string();
+    for folder in folders {
+        path.push(":");
+        path.push(folder);
+    }
+    path
 }
 
 /// What a program left when it had ended.

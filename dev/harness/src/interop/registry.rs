@@ -120,10 +120,10 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 fn python(tools: &Tools, arguments: &[&str]) -> Result<()> {
     let mut python = process::command("python3");
-    python
-        .arg(source("clients.py"))
-        .args(arguments)
-        .env("PYTHONPATH", tools.registry_clients().join("python"));
+    python.arg(source("clients.py")).args(arguments).env(
+        "PYTHONPATH",
+        process::python_path([tools.registry_clients().join("python")]),
+    );
     process::capture(&mut python, b"", 6 * CLIENT_TIMEOUT)?
         .ok()
         .map(drop)

@@ -51,7 +51,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         python.arg(check).arg(addresses.to_string()).arg(&folder);
         python.env(
             "PYTHONPATH",
-            session.tools.registry_clients().join("python"),
+            process::python_path([session.tools.registry_clients().join("python")]),
         );
         session.check(name, || {
             process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?

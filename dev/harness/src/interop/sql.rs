@@ -117,9 +117,10 @@ fn under_faults(session: &mut Session<'_>, kind: Kind, script: &[&str], check: &
         .arg(broker::binary())
         .arg(&broker.address);
     python.arg(session.folder("servers")).args(&script[1..]);
-    python
-        .env("PYTHONPATH", super::sql_peers::duckdb(session.tools))
-        .env("PYTHONDONTWRITEBYTECODE", "1");
+    python.env(
+        "PYTHONPATH",
+        process::python_path([super::sql_peers::duckdb(session.tools)]),
+    );
     session.check(check, || {
         process::capture(&mut python, b"", Duration::from_secs(1800))?
             .ok()
