@@ -7,7 +7,7 @@ use super::{
 };
 use crate::workspace;
 use anyhow::Result;
-use std::{fs, process::Command};
+use std::{fs, path::PathBuf, process::Command};
 
 /// An extension of DuckDB loads only into its own version, and only with DuckDB's signature.
 const LIBRARIES: [&str; 8] = [
@@ -22,8 +22,13 @@ const LIBRARIES: [&str; 8] = [
 ];
 pub(crate) const ICEBERG: &str = "1.12.0";
 
+/// A folder for `PYTHONPATH` that has pyiceberg and DuckDB.
+pub(super) fn libraries(tools: &Tools) -> PathBuf {
+    tools.root.join("iceberg-libraries")
+}
+
 pub(super) fn install(tools: &Tools) -> Result<()> {
-    provision::python_packages(&tools.root.join("iceberg-libraries"), &LIBRARIES)?;
+    provision::python_packages(&libraries(tools), &LIBRARIES)?;
     let pom = provision::pom_of(&[
         ("org.apache.iceberg", "iceberg-kafka-connect", ICEBERG),
         (
@@ -69,7 +74,7 @@ pub(crate) fn script(tools: &Tools, name: &str) -> Result<Command> {
     let scripts = workspace::root().join("interop/connect");
     let modules = [
         scripts.join("files"),
-        tools.root.join("iceberg-libraries"),
+        libraries(tools),
         files::libraries(tools),
         tools.python_packages(),
     ];

@@ -2,36 +2,131 @@
 //!
 //! The data and the programs that check it are in `released` of the folder `shared`, which is not part of the project.
 
-use super::{broker, process, session::Session};
+use super::{
+    broker, files, iceberg, process,
+    provision::Tools,
+    session::{Session, contains},
+};
 use crate::{steps, workspace};
 use anyhow::Result;
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{
+    fs,
+    path::Path,
+    process::Command,
+    sync::{Mutex, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What commit a18ffc9 has stored: one node after an orderly stop and after `kill -9`, three nodes, and `mainstem dev`.
-const PARTS: [&str; 4] = ["single", "single-killed", "cluster", "dev"];
+/// How many parts run at a time. They mostly wait.
+const PARALLEL_PARTS: usize = 4;
+
+/// The commit of each release, and what it has stored.
+const RELEASES: [(&str, &[&str]); 3] = [
+    (
+        "ea6f424b",
+        &[
+            "dev",
+            "operators",
+            "teams",
+            "tiered",
+            "cluster",
+            "single",
+            "single-killed",
+        ],
+    ),
+    ("69664710", &["dev", "cluster", "single", "single-killed"]),
+    ("a18ffc9", &["dev", "cluster", "single", "single-killed"]),
+];
 const OLDEST: &str = "b56b69f: one node";
+
+struct Part {
+    release: &'static str,
+    name: &'static str,
+}
+
+impl Part {
+    fn all() -> impl Iterator<Item = Self> {
+        RELEASES
+            .into_iter()
+            .flat_map(|(release, names)| names.iter().map(move |name| Self { release, name }))
+    }
+
+    fn title(&self) -> String {
+        format!("{}: {}", self.release, self.name)
+    }
+
+    /// Returns how long the check took.
+    fn check(&self, tools: &Tools, released: &Path) -> Result<Duration> {
+        let modules = [
+            released.to_path_buf(),
+            iceberg::libraries(tools),
+            files::libraries(tools),
+            tools.python_packages(),
+        ];
+        let mut python = process::command("python3");
+        python
+            .arg(workspace::root().join("interop/released/run.py"))
+            .arg(broker::binary())
+            .args([self.release, self.name])
+            .env("PYTHONPATH", process::python_path(modules));
+
+        let started = Instant::now();
+        let output = process::capture(&mut python, b"", TIMEOUT)?.ok()?;
+        // The program passes over a part that the release does not have.
+        contains("the parts that ran", &output, &self.title())?;
+        Ok(started.elapsed())
+    }
+}
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let released = workspace::shared().join("released");
-    let names = PARTS.map(|part| format!("a18ffc9: {part}"));
     if !released.is_dir() {
-        for name in names.iter().map(String::as_str).chain([OLDEST]) {
-            session.skip(name, &format!("there is no folder {}", released.display()));
+        let reason = format!("there is no folder {}", released.display());
+        for part in Part::all() {
+            session.skip(&part.title(), &reason);
         }
+        session.skip(OLDEST, &reason);
         return Ok(());
     }
 
-    let packages = session.tools.python_packages();
-    for (name, part) in names.iter().zip(PARTS) {
-        let mut check = python(&packages, &released.join("check.py"));
-        check.arg(broker::binary()).arg(part);
-        session.check(name, || {
-            process::capture(&mut check, b"", TIMEOUT)?.ok().map(drop)
-        });
-    }
+    check_parts(session, &released);
+    check_oldest(session, &released);
+    Ok(())
+}
 
+fn check_parts(session: &mut Session<'_>, released: &Path) {
+    let tools = session.tools;
+    let selected: Vec<Part> = Part::all()
+        .filter(|part| session.selected(&part.title()))
+        .collect();
+    let queue = Mutex::new(selected.iter());
+    let next_part = || queue.lock().expect("nobody panics with it").next();
+
+    thread::scope(|scope| {
+        let (sender, results) = mpsc::channel();
+        for sender in vec![sender; PARALLEL_PARTS] {
+            scope.spawn(move || {
+                while let Some(part) = next_part() {
+                    let _ = sender.send((part.title(), part.check(tools, released)));
+                }
+            });
+        }
+
+        for (title, result) in results {
+            match result {
+                Ok(elapsed) => session.pass(&title, elapsed),
+                Err(error) => session.fail(&title, &error),
+            }
+        }
+    });
+}
+
+/// The oldest release has a program of its own.
+fn check_oldest(session: &mut Session<'_>, released: &Path) {
+    let packages = session.tools.python_packages();
     let folder = session.folder("b56b69f");
     session.check(OLDEST, || {
         if folder.exists() {
@@ -45,20 +140,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
                 .current_dir(&folder),
         )?;
 
-        let mut check = python(&packages, &released.join("b56b69f/sample.py"));
+        let mut check = process::command("python3");
         check
+            .env("PYTHONPATH", &packages)
+            .arg(released.join("b56b69f/sample.py"))
             .arg("check")
             .arg(&folder)
             .env("MAINSTEM", broker::binary())
             .env("MAINSTEM_LAB", &folder);
         process::capture(&mut check, b"", TIMEOUT)?.ok().map(drop)
     });
-    Ok(())
-}
-
-fn python(packages: &Path, script: &Path) -> Command {
-    let mut python = process::command("python3");
-    // -B: nothing is written into the shared folder.
-    python.arg("-B").arg(script).env("PYTHONPATH", packages);
-    python
 }

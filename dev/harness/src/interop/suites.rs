@@ -517,7 +517,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "released",
         about: "data that released versions have stored",
         always: true,
-        needs: &[Need::PythonClient],
+        needs: &[Need::PythonClient, Need::FileJudges, Need::Iceberg],
         minutes: 3,
         waits: true,
         run: released::run,

@@ -1,0 +1,24 @@
+"""run.py BINARY RELEASE PART
+
+Runs one part of the program that comes with the released data. PYTHONPATH has its folder.
+"""
+
+import sys
+
+import check
+
+from suitekit.ports import free_ports
+
+
+def main(binary: str, release: str, part: str) -> None:
+    # The program's own ports are not reserved, so parts that run side by side could get the same.
+    check.free_ports = free_ports
+    check.BINARY = binary
+
+    check.check_release(release, [part])
+    if check.WRONG:
+        sys.exit(f"wrong: {', '.join(check.WRONG)}")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
