@@ -756,7 +756,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "java",
         about: "Apache Kafka's own tools, from topics to perf tests",
-        always: false,
+        always: true,
         needs: &[Need::Kafka],
         minutes: 5,
         waits: false,
