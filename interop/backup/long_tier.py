@@ -20,7 +20,9 @@ def numbers(*values: int) -> bytes:
 
 
 def batch(offset: int) -> bytes:
-    body = struct.pack(">hiqqqhii", 0, 0, TIME_MS + offset, TIME_MS + offset, -1, -1, -1, 1) + RECORD
+    body = (
+        struct.pack(">hiqqqhii", 0, 0, TIME_MS + offset, TIME_MS + offset, -1, -1, -1, 1) + RECORD
+    )
     return struct.pack(">qiibI", offset, len(body) + 9, 0, 2, crc32c(body)) + body
 
 
@@ -38,13 +40,26 @@ def write(bucket: Path, topic_id: str, levels: int) -> int:
             count = PAGE_ENTRIES**level
             end, time_ms = start + count, TIME_MS + start + count - 1
             if level:
-                index = numbers(PAGE_ENTRIES) + b"".join(entry(it, level - 1) for it in range(start, end, count // PAGE_ENTRIES))
+                index = numbers(PAGE_ENTRIES) + b"".join(
+                    entry(it, level - 1) for it in range(start, end, count // PAGE_ENTRIES)
+                )
             else:
                 index = numbers(1, start, end, time_ms) + extent(batch(start)) + numbers(0)
-            fields = numbers(start, end, count * BATCH_BYTES, count, time_ms, time_ms, level, len(key))
+            fields = numbers(
+                start, end, count * BATCH_BYTES, count, time_ms, time_ms, level, len(key)
+            )
             return fields + key.encode() + extent(index) + numbers(0, 0, 0)
 
         # Version, number, leader epoch, start, end and clean end; then lists of epochs, holes, entries, and what is set aside.
-        manifest = numbers(1, 1, 0, 0, total, 0) + numbers(1, 0, 0) + numbers(0) + numbers(1) + entry(0, levels) + numbers(0)
-    (bucket / folder / f"manifests/{1:020}").write_bytes(manifest + struct.pack(">I", crc32c(manifest)))
+        manifest = (
+            numbers(1, 1, 0, 0, total, 0)
+            + numbers(1, 0, 0)
+            + numbers(0)
+            + numbers(1)
+            + entry(0, levels)
+            + numbers(0)
+        )
+    (bucket / folder / f"manifests/{1:020}").write_bytes(
+        manifest + struct.pack(">I", crc32c(manifest))
+    )
     return total

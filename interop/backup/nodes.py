@@ -27,8 +27,12 @@ TIERING: Settings = {
 
 def mainstem(*words: object, code: int = 0) -> str:
     """Returns the output of a command, with its errors if it must fail."""
-    done = subprocess.run([BINARY, *map(str, words)], capture_output=True, text=True, timeout=900, check=False)
-    assert done.returncode == code, f"{words} has ended with {done.returncode}: {done.stdout}{done.stderr}"
+    done = subprocess.run(
+        [BINARY, *map(str, words)], capture_output=True, text=True, timeout=900, check=False
+    )
+    assert done.returncode == code, (
+        f"{words} has ended with {done.returncode}: {done.stdout}{done.stderr}"
+    )
     return done.stdout + done.stderr if code else done.stdout
 
 
@@ -52,26 +56,39 @@ class Cluster(contextlib.ExitStack):
     def __init__(self, folder: Path, ids: list[int], settings: Settings) -> None:
         super().__init__()
         controller, *addresses = [f"127.0.0.1:{port}" for port in free_ports(2 * len(ids) + 1)]
-        self.folder, self.address, self.admins, self.files = folder, addresses[0], addresses[len(ids) :], []
+        self.folder, self.address, self.admins, self.files = (
+            folder,
+            addresses[0],
+            addresses[len(ids) :],
+            [],
+        )
         for node, address, admin in zip(ids, addresses, self.admins, strict=False):
             own = {
                 "node.id": str(node),
                 "process.roles": "broker,controller" if node == ids[0] else "broker",
-                "listeners": f"PLAINTEXT://{address}" + (f",CONTROLLER://{controller}" if node == ids[0] else ""),
+                "listeners": f"PLAINTEXT://{address}"
+                + (f",CONTROLLER://{controller}" if node == ids[0] else ""),
                 "controller.listener.names": "CONTROLLER",
                 "controller.quorum.voters": f"{ids[0]}@{controller}",
                 "mainstem.admin.listener": admin,
                 "log.dirs": str(folder / str(node) / "data"),
             }
-            self.files.append(write_settings(folder / str(node) / "server.properties", own | settings))
+            self.files.append(
+                write_settings(folder / str(node) / "server.properties", own | settings)
+            )
 
     def start(self, places: slice = slice(None)) -> None:
-        self.processes = [self.enter_context(running([BINARY, "server", str(it)], it.parent)) for it in self.files[places]]
+        self.processes = [
+            self.enter_context(running([BINARY, "server", str(it)], it.parent))
+            for it in self.files[places]
+        ]
 
         def is_ready() -> bool:
             for process, file in zip(self.processes, self.files[places], strict=True):
                 assert process.poll() is None, (file.parent / "log").read_text()[-2000:]
-            return all(http("GET", f"http://{admin}/readyz")[0] == 200 for admin in self.admins[places])
+            return all(
+                http("GET", f"http://{admin}/readyz")[0] == 200 for admin in self.admins[places]
+            )
 
         until("cluster", is_ready)
 
@@ -89,12 +106,23 @@ class Cluster(contextlib.ExitStack):
     def wait_for_point(self) -> None:
         """Waits for a restore point that has everything so far."""
         begun = time.monotonic()
-        until("restore point", lambda: time.monotonic() - begun > self.metric("mainstem_backup_age_seconds") > 0)
+        until(
+            "restore point",
+            lambda: time.monotonic() - begun > self.metric("mainstem_backup_age_seconds") > 0,
+        )
 
     def create_tiered(self, topic: str, segment_bytes: int) -> None:
-        settings = ["remote.storage.enable=true", "local.retention.ms=1", f"segment.bytes={segment_bytes}"]
+        settings = [
+            "remote.storage.enable=true",
+            "local.retention.ms=1",
+            f"segment.bytes={segment_bytes}",
+        ]
         self.run("topic", "create", topic, "-p", 1, *[f"--config={it}" for it in settings])
 
     def wait_until_tiered(self, topic: str) -> None:
         folders = [file.parent / "data" / f"{topic}-0" for file in self.files]
-        until("upload to the tier", lambda: all(len(list(it.glob("*.log"))) <= 1 for it in folders), 900)
+        until(
+            "upload to the tier",
+            lambda: all(len(list(it.glob("*.log"))) <= 1 for it in folders),
+            900,
+        )

@@ -24,7 +24,12 @@ MAX_DELAY_S = 20
 
 
 def consumer_at(cluster: Cluster, offset: int) -> contextlib.closing[Consumer]:
-    settings = {"group.id": "g", "enable.auto.commit": False, "auto.offset.reset": "error", "log_level": 0}
+    settings = {
+        "group.id": "g",
+        "enable.auto.commit": False,
+        "auto.offset.reset": "error",
+        "log_level": 0,
+    }
     consumer = Consumer(settings | {"bootstrap.servers": cluster.address})
     consumer.assign([TopicPartition("t", 0, offset)])
     return contextlib.closing(consumer)
@@ -36,7 +41,10 @@ def take(consumer: Consumer, count: int) -> Records:
 
 def use_the_tail(cluster: Cluster, written: Records) -> None:
     """Writes and reads a record each second, for a quarter of the outage."""
-    producer, delays = Producer({"bootstrap.servers": cluster.address, "enable.idempotence": True}), []
+    producer, delays = (
+        Producer({"bootstrap.servers": cluster.address, "enable.idempotence": True}),
+        [],
+    )
     with consumer_at(cluster, len(written)) as consumer:
         for key, value in records(QUARTER_S):
             time.sleep(1)
@@ -46,14 +54,20 @@ def use_the_tail(cluster: Cluster, written: Records) -> None:
             delays.append(time.monotonic() - begun)
             written.append((key, value))
     delays.sort()
-    print(f"figure: from produce to consume, median {delays[len(delays) // 2]:.3f} s, at most {delays[-1]:.3f} s", file=sys.stderr)
+    print(
+        f"figure: from produce to consume, median {delays[len(delays) // 2]:.3f} s, at most {delays[-1]:.3f} s",
+        file=sys.stderr,
+    )
     assert delays[-1] < MAX_DELAY_S
 
 
 def ten_minutes_without_the_bucket_lose_nothing(folder: Path, s3: S3) -> None:
     """Tiering has its default intervals. The bucket is silent and refuses in turns, and all brokers are killed halfway."""
     proxy = Proxy(s3.port)
-    settings = login(proxy.server_address[1]) | {"mainstem.remote.url": "s3://data", "mainstem.backup.interval.ms": "10000"}
+    settings = login(proxy.server_address[1]) | {
+        "mainstem.remote.url": "s3://data",
+        "mainstem.backup.interval.ms": "10000",
+    }
     with Cluster(folder / "old", NODES, settings | {"default.replication.factor": "3"}) as cluster:
 
         def all_start_at(offset: int) -> bool:
@@ -76,13 +90,25 @@ def ten_minutes_without_the_bucket_lose_nothing(folder: Path, s3: S3) -> None:
                 written += write(cluster, "t", records(10))
                 use_the_tail(cluster, written)
                 findings = doctor(cluster)
-                assert "cannot use its remote store" in findings and "has made no restore point" in findings, findings
+                assert (
+                    "cannot use its remote store" in findings
+                    and "has made no restore point" in findings
+                ), findings
                 assert all_start_at(300) and waiting.poll(0) is None
             proxy.is_down, back = False, time.monotonic()
             assert take(waiting, len(written)) == written
         cluster.wait_for_point()
-        until("recovery", lambda: all_start_at(len(written)) and not any(map(doctor(cluster).count, ("remote", "restore point"))))
-        print(f"figure: all is uploaded, and has left the disks, {time.monotonic() - back:.0f} s after the outage", file=sys.stderr)
+        until(
+            "recovery",
+            lambda: (
+                all_start_at(len(written))
+                and not any(map(doctor(cluster).count, ("remote", "restore point")))
+            ),
+        )
+        print(
+            f"figure: all is uploaded, and has left the disks, {time.monotonic() - back:.0f} s after the outage",
+            file=sys.stderr,
+        )
     with Cluster(folder / "new", [1], settings) as new:
         assert "is intact" in mainstem("backup", "verify", "-c", new.files[0])
         mainstem("restore", "-c", new.files[0])

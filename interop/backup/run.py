@@ -37,9 +37,17 @@ from suitekit.web import http
 
 def read(cluster: Cluster, topic: str, partitions: int = 1) -> list[tuple[int, bytes]]:
     """Returns the offsets and values of the committed records."""
-    settings = {"bootstrap.servers": cluster.address, "group.id": "reader", "enable.auto.commit": False}
-    with contextlib.closing(Consumer(settings | {"enable.partition.eof": True, "fetch.wait.max.ms": 20})) as consumer:
-        consumer.assign([TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(partitions)])
+    settings = {
+        "bootstrap.servers": cluster.address,
+        "group.id": "reader",
+        "enable.auto.commit": False,
+    }
+    with contextlib.closing(
+        Consumer(settings | {"enable.partition.eof": True, "fetch.wait.max.ms": 20})
+    ) as consumer:
+        consumer.assign(
+            [TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(partitions)]
+        )
         records, ended = [], set()
         while len(ended) < partitions:
             record = consumer.poll(60)
@@ -62,9 +70,13 @@ class Platform:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.registry = self.serve("registry", "/subjects", {"kafkastore.bootstrap.servers": cluster.address})
+        self.registry = self.serve(
+            "registry", "/subjects", {"kafkastore.bootstrap.servers": cluster.address}
+        )
         os.environ["BOOTSTRAP"] = cluster.address
-        settings = {f"{kind}.storage.topic": f"connect-{kind}" for kind in ("config", "offset", "status")} | {
+        settings = {
+            f"{kind}.storage.topic": f"connect-{kind}" for kind in ("config", "offset", "status")
+        } | {
             "group.id": "connect",
             "offset.storage.partitions": "2",
             "exactly.once.source.support": "enabled",
@@ -86,7 +98,9 @@ class Platform:
 
     def serve(self, part: str, probe: str, settings: dict[str, str]) -> str:
         url = f"http://127.0.0.1:{free_port()}"
-        file = write_settings(self.cluster.folder / part / "server.properties", settings | {"listeners": url})
+        file = write_settings(
+            self.cluster.folder / part / "server.properties", settings | {"listeners": url}
+        )
         self.cluster.enter_context(running([BINARY, part, "server", str(file)], file.parent))
         until(part, lambda: http("GET", url + probe)[0] == 200)
         return url
@@ -102,7 +116,10 @@ class Platform:
             "poll.interval.ms": "100",
         }
         self.worker.create("orders", source)
-        until("schema", lambda: http("GET", f"{self.registry}/subjects/shop-orders-value/versions")[0] == 200)
+        until(
+            "schema",
+            lambda: http("GET", f"{self.registry}/subjects/shop-orders-value/versions")[0] == 200,
+        )
         statements = """CREATE STREAM orders WITH (KAFKA_TOPIC='shop-orders', VALUE_FORMAT='AVRO');
             CREATE TABLE totals WITH (KAFKA_TOPIC='totals') AS SELECT customer, SUM(amount) AS total FROM orders GROUP BY customer;"""
         status, body = http("POST", f"{self.sql}/ksql", json.dumps({"ksql": statements}).encode())
@@ -122,17 +139,27 @@ class Platform:
         commands = [("user", "list"), ("acl", "list"), ("group", "describe", "billing")]
         users, acls, group = [self.cluster.json(*words) for words in commands]
         schemas = http("GET", f"{self.registry}/schemas")
-        topics = sorted({it.read_text() for it in self.cluster.folder.glob("*/data/history-0/partition.metadata")})
+        topics = sorted(
+            {
+                it.read_text()
+                for it in self.cluster.folder.glob("*/data/history-0/partition.metadata")
+            }
+        )
         return [users, acls, group["partitions"][0]["lag"], schemas, topics]
 
 
 def add_order(shop: Path) -> None:
-    query(shop, "INSERT INTO orders (customer, amount) VALUES ('c' || abs(random() % 5), 1 + abs(random() % 100))")
+    query(
+        shop,
+        "INSERT INTO orders (customer, amount) VALUES ('c' || abs(random() % 5), 1 + abs(random() % 100))",
+    )
 
 
 def transact(cluster: Cluster, shop: Path, committed: list[bytes], stop: threading.Event) -> None:
     """Each transaction writes its number to three partitions."""
-    producer = Producer({"bootstrap.servers": cluster.address, "transactional.id": "bank", "log_level": 0})
+    producer = Producer(
+        {"bootstrap.servers": cluster.address, "transactional.id": "bank", "log_level": 0}
+    )
     producer.init_transactions(60)
     while not stop.wait(0.02):
         add_order(shop)
@@ -163,7 +190,10 @@ def a_platform_goes_on_after_every_disk_is_lost(folder: Path, s3: S3) -> None:
     }
     shop, report, committed, stop = folder / "shop.db", folder / "report.db", [], threading.Event()
     with Cluster(folder / "old", [1, 2, 3], settings) as old:
-        query(shop, "CREATE TABLE orders (id INTEGER PRIMARY KEY NOT NULL, customer TEXT, amount INTEGER)")
+        query(
+            shop,
+            "CREATE TABLE orders (id INTEGER PRIMARY KEY NOT NULL, customer TEXT, amount INTEGER)",
+        )
         query(report, "CREATE TABLE totals (CUSTOMER TEXT PRIMARY KEY, TOTAL INTEGER)")
         old.start()
         old.run("topic", "create", "transfers", "shop-orders", "-p", 3)
@@ -171,7 +201,9 @@ def a_platform_goes_on_after_every_disk_is_lost(folder: Path, s3: S3) -> None:
         old.run("perf", "produce", "history", "-n", 4500, "-s", 1000)
         old.run("user", "create", "alice")
         old.run("acl", "allow", "alice", "read", "--topic", "history")
-        with contextlib.closing(Consumer({"bootstrap.servers": old.address, "group.id": "billing"})) as consumer:
+        with contextlib.closing(
+            Consumer({"bootstrap.servers": old.address, "group.id": "billing"})
+        ) as consumer:
             consumer.commit(offsets=[TopicPartition("history", 0, 77)], asynchronous=False)
         load = threading.Thread(target=transact, args=(old, shop, committed, stop), daemon=True)
         load.start()
@@ -189,17 +221,24 @@ def a_platform_goes_on_after_every_disk_is_lost(folder: Path, s3: S3) -> None:
         assert "is intact" in mainstem("backup", "verify", "-c", new.files[0])
         for file in new.files:
             mainstem("restore", "-c", file, "--brokers", "7,8", "--name", "second", "--adopt")
-        assert not list(new.folder.glob(f"*/data/history-0/{0:020}.log")), "tiered records were downloaded"
+        assert not list(new.folder.glob(f"*/data/history-0/{0:020}.log")), (
+            "tiered records were downloaded"
+        )
         new.start()
         platform = Platform(new)
         assert platform.describe() == before, (platform.describe(), before)
         assert len(history) == 4500 and read(new, "history") == history
         transfers = Counter(int(value) for _, value in read(new, "transfers", 3))
-        assert len(transfers) >= promised and transfers == dict.fromkeys(range(len(transfers)), 3), transfers
+        assert len(transfers) >= promised and transfers == dict.fromkeys(
+            range(len(transfers)), 3
+        ), transfers
         for _ in range(20):
             add_order(shop)
         expected = query(shop, "SELECT customer, SUM(amount) FROM orders GROUP BY 1 ORDER BY 1")
-        until(f"totals {expected}", lambda: query(report, "SELECT * FROM totals ORDER BY 1") == expected)
+        until(
+            f"totals {expected}",
+            lambda: query(report, "SELECT * FROM totals ORDER BY 1") == expected,
+        )
         assert len(read(new, "shop-orders", 3)) == len(query(shop, "SELECT id FROM orders"))
         new.run("perf", "produce", "history", "-n", 2500, "-s", 1000)
         new.wait_until_tiered("history")
@@ -208,19 +247,41 @@ def a_platform_goes_on_after_every_disk_is_lost(folder: Path, s3: S3) -> None:
 
 
 def a_drill_gets_a_deleted_topic_back_and_harms_nothing(folder: Path, s3: S3) -> None:
-    settings = login(s3.port) | TIERING | {"mainstem.remote.url": "s3://data/drill", "mainstem.backup.interval.ms": "500"}
-    in_old_file = {"log.retention.hours": "1000", "log.retention.bytes": "123456789", "offsets.topic.num.partitions": "1"}
-    with Cluster(folder / "old", [1], settings | in_old_file) as old, Cluster(folder / "drill", [1, 2], settings) as drill:
+    settings = (
+        login(s3.port)
+        | TIERING
+        | {"mainstem.remote.url": "s3://data/drill", "mainstem.backup.interval.ms": "500"}
+    )
+    in_old_file = {
+        "log.retention.hours": "1000",
+        "log.retention.bytes": "123456789",
+        "offsets.topic.num.partitions": "1",
+    }
+    with (
+        Cluster(folder / "old", [1], settings | in_old_file) as old,
+        Cluster(folder / "drill", [1, 2], settings) as drill,
+    ):
         old.start()
         old.create_tiered("t", 1 << 20)
         old.run("perf", "produce", "t", "-n", 2500, "-s", 1000)
         old.wait_until_tiered("t")
         old.wait_for_point()
-        records, then = read(old, "t"), json.loads(mainstem("backup", "list", "-c", old.files[0], "-o", "json"))[-1]["time"]
+        records, then = (
+            read(old, "t"),
+            json.loads(mainstem("backup", "list", "-c", old.files[0], "-o", "json"))[-1]["time"],
+        )
         old.run("topic", "delete", "t", "--yes")
         old.wait_for_point()
         objects = s3.paths("drill/tier/main")
-        options = ["--name", "drill", "--brokers", "1,2", "--replication-factor", 2, "--keep-records"]
+        options = [
+            "--name",
+            "drill",
+            "--brokers",
+            "1,2",
+            "--replication-factor",
+            2,
+            "--keep-records",
+        ]
         mainstem("restore", "-c", drill.files[0], "--at", then, *options)
         mainstem("restore", "-c", drill.files[1], "--at", then, *options)
         drill.start()
@@ -228,15 +289,30 @@ def a_drill_gets_a_deleted_topic_back_and_harms_nothing(folder: Path, s3: S3) ->
         drill.run("topic", "create", "later", "-p", 2)
         # Both brokers then know the topic.
         drill.wait_for_point()
-        inherited, kept = (drill.run("config", "describe", "topic", name, "--all", "-o", "json") for name in ("later", "t"))
-        assert '"3600000000"' in inherited and '"123456789"' in kept and '"3600000000"' not in kept, (inherited, kept)
+        inherited, kept = (
+            drill.run("config", "describe", "topic", name, "--all", "-o", "json")
+            for name in ("later", "t")
+        )
+        assert (
+            '"3600000000"' in inherited and '"123456789"' in kept and '"3600000000"' not in kept
+        ), (inherited, kept)
         drill.run("topic", "delete", "t", "--yes")
         drill.wait_for_point()
         old.wait_for_point()
         assert set(objects) <= set(s3.paths("drill/tier/main"))
         assert "several timelines" in mainstem("backup", "verify", "-c", old.files[0], code=2)
     with Cluster(folder / "untiered", [1], login(s3.port)) as new:
-        words = ["restore", "-c", new.files[0], "--from", "s3://data/drill", "--timeline", "main", "--at", then]
+        words = [
+            "restore",
+            "-c",
+            new.files[0],
+            "--from",
+            "s3://data/drill",
+            "--timeline",
+            "main",
+            "--at",
+            then,
+        ]
         assert "--skip-tiered" in mainstem(*words, code=2)
         assert "would delete" in mainstem(*words, "--skip-tiered", "--adopt", code=2)
         mainstem(*words, "--skip-tiered")
@@ -247,13 +323,22 @@ def a_drill_gets_a_deleted_topic_back_and_harms_nothing(folder: Path, s3: S3) ->
     first, second, *_ = [key for key in objects if key.endswith(".log")]
     for key in (first, second):
         s3.put(key, b"damaged")
-    found = mainstem("backup", "verify", "-c", old.files[0], "--timeline", "main", "--at", then, code=1)
-    assert first.removeprefix("drill/") in found and second.removeprefix("drill/") in found and "2 damaged places" in found, found
+    found = mainstem(
+        "backup", "verify", "-c", old.files[0], "--timeline", "main", "--at", then, code=1
+    )
+    assert (
+        first.removeprefix("drill/") in found
+        and second.removeprefix("drill/") in found
+        and "2 damaged places" in found
+    ), found
 
 
 def an_outage_and_damage_are_reported_and_pass(folder: Path, s3: S3) -> None:
     proxy = Proxy(s3.port)
-    settings = login(proxy.server_address[1]) | {"mainstem.backup.url": "s3://data/faults", "mainstem.backup.interval.ms": "500"}
+    settings = login(proxy.server_address[1]) | {
+        "mainstem.backup.url": "s3://data/faults",
+        "mainstem.backup.interval.ms": "500",
+    }
     with Cluster(folder / "old", [1], settings) as old:
         old.start()
         old.run("topic", "create", "t")
@@ -261,7 +346,9 @@ def an_outage_and_damage_are_reported_and_pass(folder: Path, s3: S3) -> None:
         old.wait_for_point()
         proxy.is_down = True
         old.run("produce", "t", "during the outage")
-        until("failure", lambda: "no restore point can be made" in (old.folder / "1/log").read_text())
+        until(
+            "failure", lambda: "no restore point can be made" in (old.folder / "1/log").read_text()
+        )
         assert "503" in old.run("doctor")
         proxy.is_down = False
         old.wait_for_point()
@@ -278,7 +365,10 @@ def an_outage_and_damage_are_reported_and_pass(folder: Path, s3: S3) -> None:
 
 
 def wrong_buckets_and_mixed_restores_are_refused(folder: Path, s3: S3) -> None:
-    settings = login(s3.port) | {"mainstem.backup.url": "s3://data/refusals", "mainstem.backup.interval.ms": "500"}
+    settings = login(s3.port) | {
+        "mainstem.backup.url": "s3://data/refusals",
+        "mainstem.backup.interval.ms": "500",
+    }
     with Cluster(folder / "old", [1], settings) as old:
         mainstem("storage", "format", "-c", old.files[0], "-t", CLUSTER_ID)
         old.start()
@@ -287,7 +377,9 @@ def wrong_buckets_and_mixed_restores_are_refused(folder: Path, s3: S3) -> None:
         old.wait_for_point()
     [other], [same] = (Cluster(folder / name, [1], settings).files for name in ("other", "same"))
     assert f"restore points of cluster `{CLUSTER_ID}`" in mainstem("server", other, code=1)
-    assert "mainstem.backup.url" in mainstem("server", other, "--override", "mainstem.backup.url=s3://absent", code=1)
+    assert "mainstem.backup.url" in mainstem(
+        "server", other, "--override", "mainstem.backup.url=s3://absent", code=1
+    )
     mainstem("storage", "format", "-c", same, "-t", CLUSTER_ID)
     assert "an earlier cluster with this id" in mainstem("server", same, code=1)
     with Cluster(folder / "new", [1, 2], settings) as new:
@@ -305,7 +397,14 @@ def uploads_keep_to_their_rate(folder: Path, _: S3) -> None:
         cluster.run("topic", "create", "a", "b", "-p", 1)
         for topic in "ab":
             cluster.run("perf", "produce", topic, "-n", 100, "-s", 1000)
-    with Cluster(folder, [1], {"mainstem.backup.url": f"file://{folder}/bucket", "remote.log.manager.copy.max.bytes.per.second": "20000"}) as cluster:
+    with Cluster(
+        folder,
+        [1],
+        {
+            "mainstem.backup.url": f"file://{folder}/bucket",
+            "remote.log.manager.copy.max.bytes.per.second": "20000",
+        },
+    ) as cluster:
         begun = time.monotonic()
         cluster.start()
         until("restore point", lambda: cluster.metric("mainstem_backup_size_bytes") > 200_000)

@@ -61,9 +61,16 @@ def write(cluster: Cluster, topic: str, written: Records) -> Records:
 
 
 def read(cluster: Cluster, topic: str) -> Records:
-    settings = {"group.id": "g", "enable.auto.commit": False, "enable.partition.eof": True, "auto.offset.reset": "error"}
+    settings = {
+        "group.id": "g",
+        "enable.auto.commit": False,
+        "enable.partition.eof": True,
+        "auto.offset.reset": "error",
+    }
     found: Records = []
-    with contextlib.closing(Consumer(settings | {"bootstrap.servers": cluster.address, "check.crcs": True})) as consumer:
+    with contextlib.closing(
+        Consumer(settings | {"bootstrap.servers": cluster.address, "check.crcs": True})
+    ) as consumer:
         consumer.assign([TopicPartition(topic, 0, -2)])
         while (message := consumer.poll(TIMEOUT_S)) is not None and not message.error():
             found.append((message.key(), message.value()))
@@ -87,7 +94,10 @@ def stored_bytes(folder: Path) -> int:
 
 
 def local_start(cluster: Cluster, node: int, topic: str = "t") -> int:
-    return min((int(it.stem) for it in (cluster.folder / f"{node}/data/{topic}-0").glob("*.log")), default=-1)
+    return min(
+        (int(it.stem) for it in (cluster.folder / f"{node}/data/{topic}-0").glob("*.log")),
+        default=-1,
+    )
 
 
 def fill(cluster: Cluster, count: int = 300, segment_bytes: int = MIB) -> Records:
@@ -98,7 +108,11 @@ def fill(cluster: Cluster, count: int = 300, segment_bytes: int = MIB) -> Record
 
 
 def doctor(cluster: Cluster) -> str:
-    return " ".join(subprocess.run([BINARY, "doctor", "-b", cluster.address], capture_output=True, text=True, check=False).stdout.split())
+    return " ".join(
+        subprocess.run(
+            [BINARY, "doctor", "-b", cluster.address], capture_output=True, text=True, check=False
+        ).stdout.split()
+    )
 
 
 def delete_records(cluster: Cluster, before: int) -> None:
@@ -120,28 +134,52 @@ def the_java_client_and_the_tools_get_the_answers_of_kafka(folder: Path, _: S3) 
     java = [*JAVA, "-cp", os.environ["KAFKA_CLASSES"]]
     # A broker that is fenced on a busy machine comes back with other leader epochs.
     never_fenced = {"broker.session.timeout.ms": "600000"}
-    settings = TIERING | never_fenced | {
-        "remote.log.storage.system.enable": "true",
-        "remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
-        "rsm.config.dir": str(folder / "kafka"),
-        "remote.log.metadata.manager.listener.name": "PLAINTEXT",
-    }
+    settings = (
+        TIERING
+        | never_fenced
+        | {
+            "remote.log.storage.system.enable": "true",
+            "remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
+            "rsm.config.dir": str(folder / "kafka"),
+            "remote.log.metadata.manager.listener.name": "PLAINTEXT",
+        }
+    )
     for topic in ("rlmm.config.remote.log.metadata.topic", "transaction.state.log"):
-        settings |= {f"{topic}.{it}": "1" for it in ("replication.factor", "min.isr", "num.partitions")}
+        settings |= {
+            f"{topic}.{it}": "1" for it in ("replication.factor", "min.isr", "num.partitions")
+        }
 
     def answers(cluster: Cluster, store: Path) -> list[str]:
         program = Path(__file__).with_name("TieringAnswers.java")
-        done = subprocess.run([*java, program, cluster.address, store], capture_output=True, text=True, timeout=600, check=False)
+        done = subprocess.run(
+            [*java, program, cluster.address, store],
+            capture_output=True,
+            text=True,
+            timeout=600,
+            check=False,
+        )
         assert done.returncode == 0, done.stderr
         (cluster.folder / "answers").write_text(done.stdout)
         return done.stdout.splitlines()
 
-    with Cluster(folder / "ours", [1], in_folder(folder) | never_fenced) as ours, Cluster(folder / "kafka", [1], settings) as kafka:
-        subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", kafka.files[0]], capture_output=True, check=True)
+    with (
+        Cluster(folder / "ours", [1], in_folder(folder) | never_fenced) as ours,
+        Cluster(folder / "kafka", [1], settings) as kafka,
+    ):
+        subprocess.run(
+            [*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", kafka.files[0]],
+            capture_output=True,
+            check=True,
+        )
         kafka.enter_context(running([*java, "kafka.Kafka", str(kafka.files[0])], kafka.folder))
         ours.start()
-        found, expected = answers(ours, folder / "bucket"), answers(kafka, kafka.folder / "kafka-tiered-storage")
-        assert len(found) > 130 and found == expected, "\n".join(difflib.unified_diff(expected, found, n=0))
+        found, expected = (
+            answers(ours, folder / "bucket"),
+            answers(kafka, kafka.folder / "kafka-tiered-storage"),
+        )
+        assert len(found) > 130 and found == expected, "\n".join(
+            difflib.unified_diff(expected, found, n=0)
+        )
 
 
 def round_trip(folder: Path, settings: Settings, keys: Callable[[], list[str]]) -> None:
@@ -159,7 +197,14 @@ def round_trip(folder: Path, settings: Settings, keys: Callable[[], list[str]]) 
         assert read(cluster, "t") == written[650:]
         cluster.run("topic", "delete", "t", "--yes")
         until("deletion of the topic", lambda: objects() == 0)
-    settings = QUICK | settings | {"mainstem.backup.url": settings.get("mainstem.remote.url", "s3://data/aiven"), "mainstem.backup.interval.ms": "1000"}
+    settings = (
+        QUICK
+        | settings
+        | {
+            "mainstem.backup.url": settings.get("mainstem.remote.url", "s3://data/aiven"),
+            "mainstem.backup.interval.ms": "1000",
+        }
+    )
     with Cluster(folder, [1], settings) as cluster:
         cluster.start()
         cluster.run("topic", "create", "plain", "-p", 1)
@@ -187,12 +232,23 @@ def azure(folder: Path, _: S3) -> None:
 
     [port], key = free_ports(1), base64.b64encode(b"key of the tests").decode()
     url = f"http://127.0.0.1:{port}/tester"
-    command = ["env", f"AZURITE_ACCOUNTS=tester:{key}", os.environ["AZURITE"], "--blobHost", "127.0.0.1", "--blobPort", str(port)]
+    command = [
+        "env",
+        f"AZURITE_ACCOUNTS=tester:{key}",
+        os.environ["AZURITE"],
+        "--blobHost",
+        "127.0.0.1",
+        "--blobPort",
+        str(port),
+    ]
     with running([*command, "--disableTelemetry", "--skipApiVersionCheck"], folder / "azurite"):
         until("Azurite", lambda: http("GET", url)[0])
         account = f"AccountName=tester;AccountKey={key};BlobEndpoint={url}"
         container = BlobServiceClient.from_connection_string(account).create_container("data")
-        settings = {"mainstem.remote.url": "az://data/prefix", "rsm.config.storage.azure.connection.string": account}
+        settings = {
+            "mainstem.remote.url": "az://data/prefix",
+            "rsm.config.storage.azure.connection.string": account,
+        }
         round_trip(folder, settings, lambda: list(container.list_blob_names()))
 
 
@@ -220,7 +276,11 @@ def google_with_errors_for_finished_writes(folder: Path, _: S3) -> None:
     store, url = S3(server.port), f"http://127.0.0.1:{server.port}"
     store.client.create_bucket(Bucket="data")
     user = f'{{"type": "authorized_user", "client_id": "i", "client_secret": "s", "refresh_token": "r", "token_uri": "{url}/token"}}'
-    settings = {"mainstem.remote.url": "gs://data", "rsm.config.storage.gcs.endpoint.url": url, "rsm.config.storage.gcs.credentials.json": user}
+    settings = {
+        "mainstem.remote.url": "gs://data",
+        "rsm.config.storage.gcs.endpoint.url": url,
+        "rsm.config.storage.gcs.credentials.json": user,
+    }
     assert "ignores conditional writes" in refusal(folder, settings)
     has_conditions.set()
     round_trip(folder, settings, lambda: store.paths("tier"))
@@ -259,11 +319,19 @@ def an_outage_delays_only_old_records(folder: Path, s3: S3) -> None:
         cluster.create_tiered("new", MIB)
         assert write(cluster, "new", records(200)) == read(cluster, "new")
         until("finding", lambda: "cannot use its remote store" in doctor(cluster), 30)
-        until("failed read", lambda: cluster.metric("kafka_server_brokertopicmetrics_remotefetcherrors") > 0)
+        until(
+            "failed read",
+            lambda: cluster.metric("kafka_server_brokertopicmetrics_remotefetcherrors") > 0,
+        )
         assert local_start(cluster, 1) == 300 and not reading.done()
         proxy.is_down = False
         assert reading.result() == written
-        until("recovery", lambda: local_start(cluster, 1) == 600 and cluster.metric("mainstem_remote_problems") == 0)
+        until(
+            "recovery",
+            lambda: (
+                local_start(cluster, 1) == 600 and cluster.metric("mainstem_remote_problems") == 0
+            ),
+        )
 
 
 def damage_and_an_older_bucket_stop_consumers(folder: Path, _: S3) -> None:
@@ -274,7 +342,9 @@ def damage_and_an_older_bucket_stop_consumers(folder: Path, _: S3) -> None:
         path = sorted(folder.glob("bucket/**/*.log"))[1]
         content = path.read_bytes()
         path.write_bytes(content[:500] + bytes([content[500] ^ 1]) + content[501:])
-        assert stops_at(cluster) == int(path.name[:20]) and "is damaged or missing" in doctor(cluster)
+        assert stops_at(cluster) == int(path.name[:20]) and "is damaged or missing" in doctor(
+            cluster
+        )
         lost_since = OffsetSpec.for_timestamp(time.time_ns() // 1_000_000)
         write(cluster, "t", records(100))
         until("upload", lambda: local_start(cluster, 1) == 400)
@@ -287,7 +357,9 @@ def damage_and_an_older_bucket_stop_consumers(folder: Path, _: S3) -> None:
         assert stops_at(cluster) == 300 and "300 to 399 in neither tier" in doctor(cluster)
         until("upload", lambda: local_start(cluster, 1) == 500)
         with contextlib.suppress(KafkaException):
-            raise AssertionError(f"a lookup by time has passed over lost records, to {list_offset(cluster, lost_since)}")
+            raise AssertionError(
+                f"a lookup by time has passed over lost records, to {list_offset(cluster, lost_since)}"
+            )
         delete_records(cluster, 400)
         assert list_offset(cluster, lost_since) == 400
         assert read(cluster, "t") == written
@@ -295,12 +367,19 @@ def damage_and_an_older_bucket_stop_consumers(folder: Path, _: S3) -> None:
 
 
 def a_new_replica_copies_only_the_tail_and_an_empty_leader_goes_on(folder: Path, _: S3) -> None:
-    with Cluster(folder, [1, 2], in_folder(folder) | {"follower.fetch.last.tiered.offset.enable": "true"}) as cluster:
+    with Cluster(
+        folder, [1, 2], in_folder(folder) | {"follower.fetch.last.tiered.offset.enable": "true"}
+    ) as cluster:
         cluster.start(slice(1))
         written = fill(cluster)
         cluster.run("topic", "alter", "t", "--config=local.retention.ms=3600000")
         written += write(cluster, "t", records(250))
-        until("upload", lambda: cluster.metric("kafka_server_brokertopicmetrics_remotelogsizebytes") > 4_500_000)
+        until(
+            "upload",
+            lambda: (
+                cluster.metric("kafka_server_brokertopicmetrics_remotelogsizebytes") > 4_500_000
+            ),
+        )
         # It does without the producer snapshot of a lost object.
         last = max(folder.glob("bucket/**/*.log"))
         hidden = last.rename(folder / "hidden")
@@ -324,11 +403,29 @@ def a_topic_is_compacted_in_the_bucket(folder: Path, _: S3) -> None:
     with Cluster(folder, [1], in_folder(folder)) as cluster:
         cluster.start()
         cluster.create_tiered("t", MIB)
-        cluster.run("topic", "alter", "t", *[f"--config={it}" for it in ("cleanup.policy=compact", "delete.retention.ms=1", "min.cleanable.dirty.ratio=0")])
+        cluster.run(
+            "topic",
+            "alter",
+            "t",
+            *[
+                f"--config={it}"
+                for it in (
+                    "cleanup.policy=compact",
+                    "delete.retention.ms=1",
+                    "min.cleanable.dirty.ratio=0",
+                )
+            ],
+        )
         write(cluster, "t", records(150))
-        producer, latest = Producer({"bootstrap.servers": cluster.address, "transactional.id": "t"}), records(150)
+        producer, latest = (
+            Producer({"bootstrap.servers": cluster.address, "transactional.id": "t"}),
+            records(150),
+        )
         producer.init_transactions()
-        for values, end in [(latest, producer.commit_transaction), (records(150), producer.abort_transaction)]:
+        for values, end in [
+            (latest, producer.commit_transaction),
+            (records(150), producer.abort_transaction),
+        ]:
             producer.begin_transaction()
             for key, value in values:
                 producer.produce("t", value, key)
@@ -360,9 +457,22 @@ def flip(path: Path) -> None:
 def survives(folder: Path, damage: Callable[[Path], None]) -> None:
     with Cluster(folder, [1], in_folder(folder)) as cluster:
         cluster.start()
-        cluster.run("topic", "create", "t", "-p", 1, "-c", "remote.storage.enable=true", "-c", f"segment.bytes={MIB}")
+        cluster.run(
+            "topic",
+            "create",
+            "t",
+            "-p",
+            1,
+            "-c",
+            "remote.storage.enable=true",
+            "-c",
+            f"segment.bytes={MIB}",
+        )
         written = write(cluster, "t", records(350))
-        until("upload", lambda: cluster.metric("kafka_server_brokertopicmetrics_remotelogmetadatacount") == 3)
+        until(
+            "upload",
+            lambda: cluster.metric("kafka_server_brokertopicmetrics_remotelogmetadatacount") == 3,
+        )
         damage(sorted(folder.glob("bucket/**/*.log"))[1])
         cluster.run("topic", "alter", "t", "-c", "local.retention.ms=1")
         until("deletion of segments", lambda: local_start(cluster, 1) == 350)
@@ -370,15 +480,32 @@ def survives(folder: Path, damage: Callable[[Path], None]) -> None:
 
 
 def replicas_share_only_the_checks_that_have_passed(folder: Path, _: S3) -> None:
-    with Cluster(folder, [1, 2], in_folder(folder) | {"broker.session.timeout.ms": "600000"}) as cluster:
+    with Cluster(
+        folder, [1, 2], in_folder(folder) | {"broker.session.timeout.ms": "600000"}
+    ) as cluster:
         cluster.start()
-        cluster.run("topic", "create", "t", "-p", 1, "-r", 2, "-c", "remote.storage.enable=true", "-c", f"segment.bytes={5 * MIB}")
+        cluster.run(
+            "topic",
+            "create",
+            "t",
+            "-p",
+            1,
+            "-r",
+            2,
+            "-c",
+            "remote.storage.enable=true",
+            "-c",
+            f"segment.bytes={5 * MIB}",
+        )
         written = write(cluster, "t", records(1100))
         until("upload", lambda: len(list(folder.glob("bucket/**/*.log"))) == 2)
         intact, damaged = sorted(folder.glob("bucket/**/*.log"))
         flip(damaged)
         cluster.run("topic", "alter", "t", "-c", "local.retention.ms=1")
-        until("deletion of segments", lambda: local_start(cluster, 1) == local_start(cluster, 2) == 1100)
+        until(
+            "deletion of segments",
+            lambda: local_start(cluster, 1) == local_start(cluster, 2) == 1100,
+        )
         checked = (intact.parent.parent / "checked").read_text()
         assert intact.name in checked and damaged.name not in checked
         assert read(cluster, "t") == written
@@ -392,7 +519,19 @@ def uploads_wait_until_all_brokers_have_the_store(folder: Path, _: S3) -> None:
         assert "is not the store" in " ".join(mainstem("server", file, code=1).split())
         file.write_text(right.replace("mainstem.remote.url", "#"))
         cluster.start(slice(1, 2))
-        cluster.run("topic", "create", "t", "-p", 1, "-r", 2, "-c", "remote.storage.enable=true", "-c", "local.retention.ms=1")
+        cluster.run(
+            "topic",
+            "create",
+            "t",
+            "-p",
+            1,
+            "-r",
+            2,
+            "-c",
+            "remote.storage.enable=true",
+            "-c",
+            "local.retention.ms=1",
+        )
         written = write(cluster, "t", records(10))
         until("finding", lambda: "broker 2 has no remote store" in doctor(cluster), 30)
         assert not list(folder.glob("bucket/**/*.log"))
@@ -404,15 +543,21 @@ def uploads_wait_until_all_brokers_have_the_store(folder: Path, _: S3) -> None:
 
 
 def more_partitions_than_the_cache_holds_are_read_together(folder: Path, _: S3) -> None:
-    with Cluster(folder, [1], in_folder(folder) | {"mainstem.remote.cache.bytes": str(16 * MIB)}) as cluster:
+    with Cluster(
+        folder, [1], in_folder(folder) | {"mainstem.remote.cache.bytes": str(16 * MIB)}
+    ) as cluster:
         cluster.start()
         cluster.run("topic", "create", "t", "-p", 24)
         cluster.run("perf", "produce", "t", "-n", 600, "-s", 100_000)
-        cluster.run("topic", "alter", "t", "-c", "remote.storage.enable=true", "-c", "local.retention.ms=1")
+        cluster.run(
+            "topic", "alter", "t", "-c", "remote.storage.enable=true", "-c", "local.retention.ms=1"
+        )
         until("upload", lambda: not list(folder.glob(f"1/data/t-*/{0:020}.log")))
         before = cluster.metric("mainstem_remote_requests_total")
         cluster.run("perf", "consume", "t", "-n", 600)
-        assert 48 <= cluster.metric("mainstem_remote_requests_total") - before <= 96, "an index and a block for each"
+        assert 48 <= cluster.metric("mainstem_remote_requests_total") - before <= 96, (
+            "an index and a block for each"
+        )
         assert cluster.metric("mainstem_remote_cache_bytes") < 24 * MIB
 
 

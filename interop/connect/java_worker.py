@@ -50,8 +50,7 @@ def mainstem(*arguments: str, check: bool = True) -> str:
         check=False,
     )
     if check and any(
-        text in result.stderr
-        for text in ("Cannot complete request", "does not respond")
+        text in result.stderr for text in ("Cannot complete request", "does not respond")
     ):
         time.sleep(0.5)
         return mainstem(*arguments)
@@ -79,9 +78,7 @@ def install_plugins(folder: Path) -> None:
     for jar in PLUGINS.iterdir():
         if jar.name.rsplit("-", 1)[0] not in known:
             target = folder / (
-                "tools"
-                if jar.name.startswith(("connect-", "kafka-"))
-                else "plugins/debezium"
+                "tools" if jar.name.startswith(("connect-", "kafka-")) else "plugins/debezium"
             )
             target.mkdir(parents=True, exist_ok=True)
             (target / jar.name).symlink_to(jar)
@@ -134,9 +131,7 @@ class Workers(contextlib.ExitStack):
         self.url = self.urls[-1]
         until("Java worker", lambda: self.send("GET /connectors")[0] == 200)
 
-    def send(
-        self, call: str, body: object = None, user: str = "admin"
-    ) -> tuple[int, Any]:
+    def send(self, call: str, body: object = None, user: str = "admin") -> tuple[int, Any]:
         method, path = call.split()
         login = base64.b64encode(f"{user}:hush".encode()).decode()
         headers = {
@@ -171,16 +166,11 @@ class Workers(contextlib.ExitStack):
     def wait_for(self, name: str, state: str) -> None:
         until(
             f"{name} {state}",
-            lambda: (
-                self.send(f"GET /connectors/{name}/tasks/0/status")[1].get("state")
-                == state
-            ),
+            lambda: self.send(f"GET /connectors/{name}/tasks/0/status")[1].get("state") == state,
         )
 
     def command(self, *arguments: str) -> str:
-        return mainstem(
-            "connect", *arguments, "--url", self.url, "--user", "admin:hush"
-        )
+        return mainstem("connect", *arguments, "--url", self.url, "--user", "admin:hush")
 
     def doctor(self) -> str:
         return mainstem(
@@ -234,36 +224,26 @@ def connectors_of_both_workers_have_one_address(workers: Workers) -> None:
     )
     workers.expect(201, "PUT /connectors/out/config", sink("numbers", file))
     workers.wait_for("out", "RUNNING")
-    until(
-        "records from Java", lambda: file.exists() and len(file.read_text().split()) > 5
-    )
+    until("records from Java", lambda: file.exists() and len(file.read_text().split()) > 5)
     assert http("GET", f"{workers.java_url}/connectors/out")[0] == 404
     assert {"in", "out"} <= set(workers.command("list", "-o", "name").split())
-    workers.expect(
-        409, "POST /connectors", {"name": "in", "config": sink("numbers", file)}
-    )
-    workers.expect(
-        409, "POST /connectors", {"name": "out", "config": source("numbers")}
-    )
+    workers.expect(409, "POST /connectors", {"name": "in", "config": sink("numbers", file)})
+    workers.expect(409, "POST /connectors", {"name": "out", "config": source("numbers")})
     for path in ("?expand=info", "/in", "/in/config", "/in/tasks"):
         text = str(workers.expect(200, f"GET /connectors{path}"))
-        assert (
-            "[hidden]" in text and "tiger" not in text and "mainstem.owner" not in text
-        ), text
+        assert "[hidden]" in text and "tiger" not in text and "mainstem.owner" not in text, text
     workers.expect(
         200,
         "PUT /connectors/in/config",
         workers.expect(200, "GET /connectors/in/config"),
     )
     workers.expect(200, "PATCH /connectors/in/config", {"throughput": "10"})
-    stored = json.loads(http("GET", f"{workers.java_url}/connectors?expand=info")[1])[
-        "in"
-    ]["info"]["config"]
+    stored = json.loads(http("GET", f"{workers.java_url}/connectors?expand=info")[1])["in"]["info"][
+        "config"
+    ]
     assert (stored["db.password"], stored["throughput"]) == ("tiger", "10"), stored
     workers.expect(204, "PUT /connectors/in/stop")
-    until(
-        "offsets", lambda: workers.send("GET /connectors/in/offsets")[1].get("offsets")
-    )
+    until("offsets", lambda: workers.send("GET /connectors/in/offsets")[1].get("offsets"))
     workers.expect(204, "DELETE /connectors/in")
     until("deletion", lambda: workers.send("GET /connectors/in")[0] == 404)
 
@@ -275,10 +255,7 @@ def a_jar_of_a_third_party_runs_from_command_line_and_console(workers: Workers) 
     workers.command("create", str(file))
     until(
         "records",
-        lambda: (
-            "specversion"
-            in mainstem("consume", "shop.public.orders", "-e", check=False)
-        ),
+        lambda: "specversion" in mainstem("consume", "shop.public.orders", "-e", check=False),
     )
     workers.command("pause", "cdc")
     workers.wait_for("cdc", "PAUSED")
@@ -344,19 +321,15 @@ def a_worker_without_a_group_forwards_its_files(workers: Workers) -> None:
 
 def a_class_of_java_has_its_form_and_its_validation(workers: Workers) -> None:
     assert SOURCE in str(workers.expect(200, "GET /connector-plugins"))
-    assert "tasks.max" in str(
-        workers.expect(200, f"GET /connector-plugins/{SOURCE}/config")
-    )
+    assert "tasks.max" in str(workers.expect(200, f"GET /connector-plugins/{SOURCE}/config"))
     config = capture() | {"name": "checked", "database.dbname": "absent"}
-    result = workers.expect(
-        200, f"PUT /connector-plugins/{DEBEZIUM}/config/validate", config
-    )
+    result = workers.expect(200, f"PUT /connector-plugins/{DEBEZIUM}/config/validate", config)
     assert result["error_count"] > 0 and "tiger" not in str(result), result
     assert (
         "did you mean"
-        in workers.expect(
-            400, "PUT /connectors/typo/config", {"connector.class": "FileStreamSnk"}
-        )["message"]
+        in workers.expect(400, "PUT /connectors/typo/config", {"connector.class": "FileStreamSnk"})[
+            "message"
+        ]
     )
 
 
@@ -371,17 +344,11 @@ def a_failed_task_is_reported_and_restarted(workers: Workers) -> None:
     mainstem("acl", "allow", "guest", "describe", "--group", "connect-failing")
     until(
         "hidden trace",
-        lambda: (
-            "[hidden"
-            in str(workers.send("GET /connectors/failing/status", user="guest"))
-        ),
+        lambda: "[hidden" in str(workers.send("GET /connectors/failing/status", user="guest")),
     )
     file.parent.mkdir()
     workers.wait_for("failing", "RUNNING")
-    assert (
-        workers.expect(200, "GET /connectors/failing/tasks/0/status")["runtime"]
-        == "java"
-    )
+    assert workers.expect(200, "GET /connectors/failing/tasks/0/status")["runtime"] == "java"
 
 
 def a_team_keeps_to_its_rights(workers: Workers) -> None:
@@ -407,9 +374,9 @@ def a_team_keeps_to_its_rights(workers: Workers) -> None:
     workers.expect(201, put, config, "shop")
     workers.wait_for("shop-in", "RUNNING")
     assert (
-        workers.expect(200, "GET /connectors?expand=status", user="shop")["shop-in"][
-            "status"
-        ]["owner"]
+        workers.expect(200, "GET /connectors?expand=status", user="shop")["shop-in"]["status"][
+            "owner"
+        ]
         == "User:shop"
     )
     assert "shop-in" not in workers.expect(200, "GET /connectors", user="guest")
@@ -423,10 +390,7 @@ def a_team_keeps_to_its_rights(workers: Workers) -> None:
     def is_resumed() -> bool:
         """A round of supervision that has read the old owner can pause it once more."""
         workers.expect(202, "PUT /connectors/shop-in/resume")
-        return (
-            workers.send("GET /connectors/shop-in/tasks/0/status")[1].get("state")
-            == "RUNNING"
-        )
+        return workers.send("GET /connectors/shop-in/tasks/0/status")[1].get("state") == "RUNNING"
 
     until("resumption", is_resumed)
 
@@ -447,10 +411,7 @@ def an_outage_does_not_look_like_a_deletion(workers: Workers) -> None:
     workers.wait_for("own", "PAUSED")
     until(
         "findings",
-        lambda: (
-            "The Java worker" in (findings := workers.doctor())
-            and "is paused" in findings
-        ),
+        lambda: "The Java worker" in (findings := workers.doctor()) and "is paused" in findings,
     )
 
 
@@ -460,18 +421,13 @@ def the_cases_of_filter_are_those_of_jayway(_: Workers) -> None:
         [*JAVA, "-cp", f"{PLUGINS}/*", HERE / "JsonPaths.java", cases], text=True
     )
     expected = set(cases.read_text().splitlines()[1:])
-    assert expected and not expected ^ set(found.splitlines()), expected ^ set(
-        found.splitlines()
-    )
+    assert expected and not expected ^ set(found.splitlines()), expected ^ set(found.splitlines())
 
 
 def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) -> None:
     folder, port = workers.folder, free_port()
     manual = json.loads(
-        (HERE / "../../docs/connect/http-source.md")
-        .read_text()
-        .split("```json")[1]
-        .split("```")[0]
+        (HERE / "../../docs/connect/http-source.md").read_text().split("```json")[1].split("```")[0]
     )["config"]
     manual |= {
         "url": manual["url"].replace("localhost:8001", f"127.0.0.1:{port}"),
@@ -506,21 +462,15 @@ def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) ->
         },
         "counts": query
         | {parameters: select + "${offset}", "http.offset.mode": "SIMPLE_INCREMENTING"},
-        "pages": query
-        | {parameters: select + "70 * ${offset}", "http.offset.mode": "PAGE_NUMBER"},
+        "pages": query | {parameters: select + "70 * ${offset}", "http.offset.mode": "PAGE_NUMBER"},
     }
     rows: list[dict[str, Any]] = []
 
     def has_all(topic: str) -> bool:
-        records = map(
-            json.loads, mainstem("consume", topic, "-e", check=False).splitlines()
-        )
+        records = map(json.loads, mainstem("consume", topic, "-e", check=False).splitlines())
         return (
             list(
-                {
-                    record["id"]: {key: record[key] for key in rows[0]}
-                    for record in records
-                }.values()
+                {record["id"]: {key: record[key] for key in rows[0]} for record in records}.values()
             )
             == rows
         )
@@ -542,9 +492,7 @@ def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) ->
             mainstem("topic", "create", mode, "--partitions", "1")
             worker.create(
                 mode,
-                manual
-                | {"topic.name.pattern": mode, "http.initial.offset": "0"}
-                | more,
+                manual | {"topic.name.pattern": mode, "http.initial.offset": "0"} | more,
             )
         for start in (1, 251):
             for number in range(start, start + 250):
@@ -557,9 +505,7 @@ def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) ->
                     }
                 )
             database.execute("update orders set views = views + 1")
-            database.executemany(
-                "insert into orders values (:id, :note, :time, 0)", rows[-250:]
-            )
+            database.executemany("insert into orders values (:id, :note, :time, 0)", rows[-250:])
             database.commit()
             with running(
                 [
@@ -589,9 +535,7 @@ def main(folder: Path) -> None:
     with Workers() as workers, ThreadPoolExecutor() as pool:
         workers.start(folder)
         pool.submit(check, the_cases_of_filter_are_those_of_jayway, workers)
-        pool.submit(
-            check, the_http_source_reads_datasette_through_kills_and_edits, workers
-        )
+        pool.submit(check, the_http_source_reads_datasette_through_kills_and_edits, workers)
         check(connectors_of_both_workers_have_one_address, workers)
         check(a_jar_of_a_third_party_runs_from_command_line_and_console, workers)
         check(a_worker_without_a_group_forwards_its_files, workers)

@@ -20,7 +20,9 @@ def firestore_documents(address: str, project: str) -> object:
         return value.isoformat() if isinstance(value, datetime.datetime) else repr(value)
 
     documents = firestore.Client(project, AnonymousCredentials()).collection("orders").stream()
-    return {each.id: {name: text(value) for name, value in each.to_dict().items()} for each in documents}
+    return {
+        each.id: {name: text(value) for name, value in each.to_dict().items()} for each in documents
+    }
 
 
 def realtime_tree(address: str, account: str) -> object:

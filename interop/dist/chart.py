@@ -23,8 +23,14 @@ CONSOLE = f"shop-console.{NAMESPACE}.svc:8080"
 PODS = {
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "kafka", "operator": "Exists"}],
-    "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}},
-    "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}],
+    "affinity": {
+        "podAntiAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]
+        }
+    },
+    "topologySpreadConstraints": [
+        {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+    ],
     "priorityClassName": "high",
     "serviceAccountName": "kafka",
 }
@@ -41,17 +47,27 @@ WRONG_VALUES = {
 
 def helm(values: Manifest, *command: str) -> str:
     values = values | {"image": "example.test/mainstem:1"}
-    return run("helm", *command, CHART, "--namespace", NAMESPACE, "--values", "-", stdin=json.dumps(values))
+    return run(
+        "helm", *command, CHART, "--namespace", NAMESPACE, "--values", "-", stdin=json.dumps(values)
+    )
 
 
 def render(values: Manifest) -> list[Manifest]:
-    return [manifest for manifest in yaml.safe_load_all(helm(values, "template", "shop")) if manifest]
+    return [
+        manifest for manifest in yaml.safe_load_all(helm(values, "template", "shop")) if manifest
+    ]
 
 
 def manifests(_packages: Path) -> None:
     ingress = {"host": "console.example.com", "tlsSecret": "console", "className": "public"}
-    extras = {"podLabels": {"team": "data"}, "podAnnotations": {"a": "b"}, "envFrom": [{"secretRef": {"name": "more"}}]}
-    parts = dict.fromkeys(("registry", "connect", "sql"), PODS) | {"console": PODS | extras | {"ingress": ingress}}
+    extras = {
+        "podLabels": {"team": "data"},
+        "podAnnotations": {"a": "b"},
+        "envFrom": [{"secretRef": {"name": "more"}}],
+    }
+    parts = dict.fromkeys(("registry", "connect", "sql"), PODS) | {
+        "console": PODS | extras | {"ingress": ingress}
+    }
     everything = PRODUCTION | PODS | extras | parts
     for values in ({}, everything):
         helm(values, "lint", "--strict")
@@ -60,7 +76,11 @@ def manifests(_packages: Path) -> None:
             if values and (template := manifest.get("spec", {}).get("template")):
                 same({key: template["spec"][key] for key in PODS}, PODS)
     # `helm upgrade --reuse-values` has none of the values that the installed chart lacked.
-    render(dict.fromkeys(["security", "external", "console", "registry", "updateStrategy", *PODS, *extras]))
+    render(
+        dict.fromkeys(
+            ["security", "external", "console", "registry", "updateStrategy", *PODS, *extras]
+        )
+    )
     for values in ({}, SECURITY | {"console": {"replicas": 0}}):
         assert all(manifest["metadata"]["name"] != "shop-console" for manifest in render(values))
     for reason, values in WRONG_VALUES.items():
@@ -71,7 +91,9 @@ def make_secrets(kubelet: Kubelet, blocks: slice = slice(None)) -> None:
     for script in re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[blocks]:
         run("sh", "-ec", script)
     for name in ("tls", "passwords"):
-        kubelet.store(f"shop-{name}", {file.name: file.read_text() for file in Path(name).iterdir()})
+        kubelet.store(
+            f"shop-{name}", {file.name: file.read_text() for file in Path(name).iterdir()}
+        )
 
 
 def password(user: str) -> str:
@@ -91,7 +113,11 @@ def sign_in(login: str) -> Http:
 
 
 def kcat(server: str, mechanism: str, user: str, secret: str) -> list[str]:
-    login = [f"-Xsasl.mechanism={mechanism}", f"-Xsasl.username={user}", f"-Xsasl.password={secret}"]
+    login = [
+        f"-Xsasl.mechanism={mechanism}",
+        f"-Xsasl.username={user}",
+        f"-Xsasl.password={secret}",
+    ]
     return ["-b", server, "-Xsecurity.protocol=SASL_SSL", "-Xssl.ca.location=tls/ca.crt", *login]
 
 
@@ -104,13 +130,24 @@ def secured(packages: Path) -> None:
     check_pipeline(containers, sign_in(admin), f"https://{CONSOLE}", replicas=3)
 
     refused("status 401", sign_in, "admin:wrong")
-    for part, path in {"console": "8080/api/topics", "registry": "8081/subjects", "connect": "8083/connectors", "sql": "8088/info"}.items():
+    for part, path in {
+        "console": "8080/api/topics",
+        "registry": "8081/subjects",
+        "connect": "8083/connectors",
+        "sql": "8088/info",
+    }.items():
         refused("status 401", client().call, f"https://shop-{part}.{NAMESPACE}.svc:{path}")
     for container in containers:
-        visible = container.run("cat", "/proc/1/cmdline", "/proc/1/environ") + container.log.read_text()
-        assert not any(file.read_text() in visible for file in Path("passwords").iterdir()), container.host
+        visible = (
+            container.run("cat", "/proc/1/cmdline", "/proc/1/environ") + container.log.read_text()
+        )
+        assert not any(file.read_text() in visible for file in Path("passwords").iterdir()), (
+            container.host
+        )
         if container.arguments[0] != "server":
-            assert password("admin") not in container.run("grep", "-r", "", "/etc/mainstem"), container.host
+            assert password("admin") not in container.run("grep", "-r", "", "/etc/mainstem"), (
+                container.host
+            )
 
     # A program outside gets a user, and reads from every broker.
     node.run("mainstem", "user", "create", "shop", "--password-stdin", stdin="tea-and-cake\n")
@@ -125,16 +162,25 @@ def secured(packages: Path) -> None:
     # A renewed certificate needs no restart.
     make_secrets(kubelet, blocks=slice(1, None))
     for address in (("0.kafka.example.com", 9094), (f"shop-console.{NAMESPACE}.svc", 8080)):
-        eventually(lambda at: same(ssl.get_server_certificate(at), Path("tls/tls.crt").read_text()), address)
+        eventually(
+            lambda at: same(ssl.get_server_certificate(at), Path("tls/tls.crt").read_text()),
+            address,
+        )
 
 
 def single(packages: Path) -> None:
     connect = {
-        "env": [{"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "database", "key": "token"}}}],
+        "env": [
+            {"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "database", "key": "token"}}}
+        ],
         "volumes": [{"name": "database", "secret": {"secretName": "database"}}],
         "volumeMounts": [{"name": "database", "mountPath": "/database"}],
     }
-    values = SECURITY | {"nodes": 1, "external": {"type": "NodePort", "host": "any.kafka.example.com"}, "connect": connect}
+    values = SECURITY | {
+        "nodes": 1,
+        "external": {"type": "NodePort", "host": "any.kafka.example.com"},
+        "connect": connect,
+    }
     kubelet = Kubelet(Engine(packages), render(values))
     kubelet.engine.add_name("outside", "any.kafka.example.com", "127.0.0.1")
     kubelet.store("database", {"token": "abc"})
@@ -142,14 +188,22 @@ def single(packages: Path) -> None:
     pod = kubelet.pods[0]
     for wrong in ("", "line\n", 'a"b'):
         kubelet.store("shop-passwords", {"admin": wrong})
-        refused("needs the key admin", kubelet.start_container(pod, pod.spec["initContainers"][0]).wait)
+        refused(
+            "needs the key admin", kubelet.start_container(pod, pod.spec["initContainers"][0]).wait
+        )
     unusual = "$x';=,:#%&{}"
-    kubelet.store("shop-passwords", dict.fromkeys(("admin", "node", "sql"), unusual) | {"sql.properties": "ksql.service.id=hidden_"})
+    kubelet.store(
+        "shop-passwords",
+        dict.fromkeys(("admin", "node", "sql"), unusual)
+        | {"sql.properties": "ksql.service.id=hidden_"},
+    )
 
     containers = kubelet.start()
     browser = sign_in(f"admin:{unusual}")
     check_pipeline(containers, browser, f"https://{CONSOLE}", replicas=1)
-    assert "cake" in consume(kcat("any.kafka.example.com:30100", "PLAIN", "admin", unusual), "lines")
+    assert "cake" in consume(
+        kcat("any.kafka.example.com:30100", "PLAIN", "admin", unusual), "lines"
+    )
     contains(browser.call(f"https://{CONSOLE}/sql/info"), "hidden_")
     [worker] = [container for container in containers if container.arguments[0] == "connect"]
     same(worker.run("sh", "-c", 'echo "$TOKEN" && cat /database/token'), "abc\nabc")
@@ -160,7 +214,12 @@ def single(packages: Path) -> None:
         "value.converter.basic.auth.user.info": f"connect:{password('connect')}",
         "value.converter.schema.registry.ssl.truststore.location": "/etc/mainstem/tls/ca.crt",
     }
-    eventually(browser.call, f"https://{CONSOLE}/connect/default/connectors/avro/config", CONNECTOR | converter | {"topic": "avro"}, "PUT")
+    eventually(
+        browser.call,
+        f"https://{CONSOLE}/connect/default/connectors/avro/config",
+        CONNECTOR | converter | {"topic": "avro"},
+        "PUT",
+    )
     eventually(browser.call, f"https://{CONSOLE}/registry/subjects/avro-value/versions/1")
 
     # Nodes take a changed password without a restart.
@@ -169,5 +228,7 @@ def single(packages: Path) -> None:
 
 
 def plain(packages: Path) -> None:
-    containers = Kubelet(Engine(packages), render({"brokers": 1, "console": {"replicas": 1}})).start()
+    containers = Kubelet(
+        Engine(packages), render({"brokers": 1, "console": {"replicas": 1}})
+    ).start()
     check_pipeline(containers, Http(), f"http://{CONSOLE}", replicas=3)

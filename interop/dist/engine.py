@@ -58,7 +58,9 @@ def forward(source: socket.socket, sink: socket.socket) -> None:
 class Engine:
     def __init__(self, packages: Path) -> None:
         [archive] = packages.glob("*.oci.tar")
-        self.config = json.loads(run("skopeo", "inspect", "--config", f"oci-archive:{archive}"))["config"]
+        self.config = json.loads(run("skopeo", "inspect", "--config", f"oci-archive:{archive}"))[
+            "config"
+        ]
         # The checks of a suite share it.
         self.image = packages / "image"
         if not self.image.exists():
@@ -83,8 +85,29 @@ class Engine:
         host = Host(name, f"192.0.2.{number}")
         self.hosts.append(host)
         run("ip", "netns", "add", name)
-        run("ip", "link", "add", f"port-{number}", "up", "master", "switch", "type", "veth", "peer", "eth0", "netns", name)
-        run("ip", "-n", name, "-batch", "-", stdin=f"address add {host.address}/24 dev eth0\nlink set lo up\nlink set eth0 up\n")
+        run(
+            "ip",
+            "link",
+            "add",
+            f"port-{number}",
+            "up",
+            "master",
+            "switch",
+            "type",
+            "veth",
+            "peer",
+            "eth0",
+            "netns",
+            name,
+        )
+        run(
+            "ip",
+            "-n",
+            name,
+            "-batch",
+            "-",
+            stdin=f"address add {host.address}/24 dev eth0\nlink set lo up\nlink set eth0 up\n",
+        )
         self.add_name("inside", name, host.address)
         return host
 
@@ -116,12 +139,35 @@ class Container:
         root = self.mount_root(Path("/run", name))
         user, group = (self.user or config["User"]).split(":")
         self.identity = [f"--setuid={user}", f"--setgid={group}"]
-        self.environment = dict(variable.split("=", 1) for variable in config["Env"]) | self.variables
-        words = ["nsenter", f"--net=/run/netns/{self.host.name}", "unshare", "--mount", "--pid", "--uts", "--ipc", "--fork"]
-        words += ["bash", "-c", ENTER, self.host.name, str(root), "--wd", config["WorkingDir"], *self.identity, "--"]
+        self.environment = (
+            dict(variable.split("=", 1) for variable in config["Env"]) | self.variables
+        )
+        words = [
+            "nsenter",
+            f"--net=/run/netns/{self.host.name}",
+            "unshare",
+            "--mount",
+            "--pid",
+            "--uts",
+            "--ipc",
+            "--fork",
+        ]
+        words += [
+            "bash",
+            "-c",
+            ENTER,
+            self.host.name,
+            str(root),
+            "--wd",
+            config["WorkingDir"],
+            *self.identity,
+            "--",
+        ]
         words += [*(self.entry_point or config["Entrypoint"]), *self.arguments]
         with self.log.open("w") as log:
-            self.process = subprocess.Popen(words, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                words, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
         return self
 
     def mount_root(self, folder: Path) -> Path:
@@ -130,8 +176,14 @@ class Container:
             (folder / name).mkdir(parents=True)
         layers = f"lowerdir={self.engine.image},upperdir={folder}/upper,workdir={folder}/work"
         run("mount", "-t", "overlay", "-o", layers, "overlay", root)
-        files = {"/etc/hosts": Path("/run/inside"), "/dev/null": Path("/dev/null"), "/dev/urandom": Path("/dev/urandom")}
-        volumes = {path: self.engine.volume(folder.name, path) for path in self.engine.config["Volumes"]}
+        files = {
+            "/etc/hosts": Path("/run/inside"),
+            "/dev/null": Path("/dev/null"),
+            "/dev/urandom": Path("/dev/urandom"),
+        }
+        volumes = {
+            path: self.engine.volume(folder.name, path) for path in self.engine.config["Volumes"]
+        }
         for path in files:
             Path(f"{root}{path}").touch()
         for path, source in (files | volumes | self.mounts).items():
@@ -148,7 +200,15 @@ class Container:
 
     def run(self, *words: str, stdin: str = "") -> str:
         """As `docker exec`."""
-        enter = ["nsenter", f"--target={self.until(self.pid)}", "--all", "--root", "--wd", *self.identity, "--"]
+        enter = [
+            "nsenter",
+            f"--target={self.until(self.pid)}",
+            "--all",
+            "--root",
+            "--wd",
+            *self.identity,
+            "--",
+        ]
         return run(*enter, *words, stdin=stdin, env=self.environment)
 
     def until(self, attempt: Callable[..., Any], *arguments: Any) -> Any:

@@ -28,9 +28,21 @@ CONFLUENT_STEPS = """
 """
 # The prefix of its variables, its user, its start, its data, and a tool.
 IMAGES = {
-    "apache": ("KAFKA_", "1000:1000", "/etc/kafka/docker/run", "/var/lib/mainstem", "/opt/kafka/bin/kafka-topics.sh"),
+    "apache": (
+        "KAFKA_",
+        "1000:1000",
+        "/etc/kafka/docker/run",
+        "/var/lib/mainstem",
+        "/opt/kafka/bin/kafka-topics.sh",
+    ),
     "confluent": ("KAFKA_", None, CONFLUENT_STEPS, "/var/lib/kafka/data", "/usr/bin/kafka-topics"),
-    "bitnami": ("KAFKA_CFG_", "1001:0", "/entrypoint.sh /run.sh", "/bitnami/kafka", "/opt/bitnami/kafka/bin/kafka-topics.sh"),
+    "bitnami": (
+        "KAFKA_CFG_",
+        "1001:0",
+        "/entrypoint.sh /run.sh",
+        "/bitnami/kafka",
+        "/opt/bitnami/kafka/bin/kafka-topics.sh",
+    ),
 }
 HEALTH_CHECKS = """
     nc -z "$(hostname -i)" 9092
@@ -45,7 +57,10 @@ HEALTH_CHECKS = """
 
 def formats(packages: Path) -> None:
     [archive] = packages.glob("*.oci.tar")
-    configs = [json.loads(run("skopeo", "inspect", "--config", f"{kind}-archive:{archive}")) for kind in ("oci", "docker")]
+    configs = [
+        json.loads(run("skopeo", "inspect", "--config", f"{kind}-archive:{archive}"))
+        for kind in ("oci", "docker")
+    ]
     same(*configs)
 
 
@@ -54,18 +69,33 @@ def readme(packages: Path) -> None:
     host = engine.add_host("platform")
     for port in (9092, 8080, 8083, 8088):
         host.publish(port, port)
-    container = Container(engine, host, mounts={"/var/lib/mainstem": engine.volume("data", "/var/lib/mainstem")}).start()
+    container = Container(
+        engine, host, mounts={"/var/lib/mainstem": engine.volume("data", "/var/lib/mainstem")}
+    ).start()
     container.until(Http().call, "http://localhost:8080/sql/healthcheck")
     type_commands(engine.image / "usr/local/bin", {})
     same(container.run("stat", "-c", "%U", "/proc/1/"), "mainstem\n")
     links = container.run("mainstem", "link-kafka-tools", "links").split()
-    same(sorted({Path(link).stem for link in links}), (ROOT / "packaging/tools.txt").read_text().split())
+    same(
+        sorted({Path(link).stem for link in links}),
+        (ROOT / "packaging/tools.txt").read_text().split(),
+    )
 
     container.stop()
-    Container(engine, host, ["dump", "var/lib/mainstem/orders-0/00000000000000000000.log"], mounts=container.mounts).start().wait()
+    Container(
+        engine,
+        host,
+        ["dump", "var/lib/mainstem/orders-0/00000000000000000000.log"],
+        mounts=container.mounts,
+    ).start().wait()
     container.start()
     neighbour = Container(engine, engine.add_host("client"), ["sleep", "600"]).start()
-    contains(container.until(neighbour.run, "mainstem", "consume", "orders", "-n", "1", "-b", "platform:19092"), "Bern")
+    contains(
+        container.until(
+            neighbour.run, "mainstem", "consume", "orders", "-n", "1", "-b", "platform:19092"
+        ),
+        "Bern",
+    )
 
 
 def start_scripts(packages: Path) -> None:
@@ -74,7 +104,9 @@ def start_scripts(packages: Path) -> None:
         host, volume = engine.add_host(name), engine.volume(name, data)
         settings = BROKER | {"ADVERTISED_LISTENERS": f"PLAINTEXT://{host.address}:9092"}
         variables = {prefix + key: value for key, value in settings.items()}
-        container = Container(engine, host, ["sh", "-ec", start], variables, {data: volume}, user=user).start()
+        container = Container(
+            engine, host, ["sh", "-ec", start], variables, {data: volume}, user=user
+        ).start()
         container.until(container.run, "sh", "-exc", HEALTH_CHECKS)
         container.run(tool, "--bootstrap-server", "localhost:9092", "--create", "--topic", "names")
         produce(["-b", host.address], "names", name)

@@ -25,7 +25,9 @@ class Pod:
         return self.workload["template"]["spec"]
 
     def is_selected_by(self, service: Manifest) -> bool:
-        labels = self.workload["template"]["metadata"]["labels"] | {"statefulset.kubernetes.io/pod-name": self.host.name}
+        labels = self.workload["template"]["metadata"]["labels"] | {
+            "statefulset.kubernetes.io/pod-name": self.host.name
+        }
         return service["spec"]["selector"].items() <= labels.items()
 
 
@@ -57,7 +59,9 @@ class Kubelet:
         pods = [pod for pod in self.pods if pod.is_selected_by(service)]
         for pod in pods:
             if pod.workload.get("serviceName") == name:
-                self.engine.add_name("inside", f"{pod.host.name}.{name}.{NAMESPACE}.svc", pod.host.address)
+                self.engine.add_name(
+                    "inside", f"{pod.host.name}.{name}.{NAMESPACE}.svc", pod.host.address
+                )
         # The last pod stands for the service, so a registry must forward changes to its leader.
         host = pods[-1].host
         for side in ("inside", "outside"):
@@ -68,14 +72,24 @@ class Kubelet:
             elif spec.get("type") == "LoadBalancer":
                 address = host.address.replace("192.0.2", "127.0.1")
                 host.publish(port["port"], port["targetPort"], on=address)
-                self.engine.add_name("outside", service["metadata"]["annotations"]["external-dns.alpha.kubernetes.io/hostname"], address)
+                self.engine.add_name(
+                    "outside",
+                    service["metadata"]["annotations"]["external-dns.alpha.kubernetes.io/hostname"],
+                    address,
+                )
 
     def start(self) -> list[Container]:
         """Starts all pods, and returns their containers when they are ready."""
-        inits = [[self.start_container(pod, spec) for spec in pod.spec.get("initContainers", [])] for pod in self.pods]
+        inits = [
+            [self.start_container(pod, spec) for spec in pod.spec.get("initContainers", [])]
+            for pod in self.pods
+        ]
         containers = {}
         # The init containers of the parts wait for the nodes.
-        for pod, own_inits in sorted(zip(self.pods, inits, strict=True), key=lambda it: "volumeClaimTemplates" not in it[0].workload):
+        for pod, own_inits in sorted(
+            zip(self.pods, inits, strict=True),
+            key=lambda it: "volumeClaimTemplates" not in it[0].workload,
+        ):
             for init in own_inits:
                 init.wait()
             containers[pod.host.name] = self.start_container(pod, pod.spec["containers"][0])
@@ -85,11 +99,16 @@ class Kubelet:
 
     def start_container(self, pod: Pod, spec: Manifest) -> Container:
         variables = {variable["name"]: value_of(variable, pod) for variable in spec.get("env", [])}
-        arguments = [re.sub(r"\$\((\w+)\)", lambda name: variables[name[1]], word) for word in spec.get("args", [])]
+        arguments = [
+            re.sub(r"\$\((\w+)\)", lambda name: variables[name[1]], word)
+            for word in spec.get("args", [])
+        ]
         mounts = {mount["mountPath"]: volume(pod, mount["name"]) for mount in spec["volumeMounts"]}
         user = "{runAsUser}:{runAsGroup}".format(**pod.spec["securityContext"])
         is_read_only = spec["securityContext"]["readOnlyRootFilesystem"]
-        return Container(self.engine, pod.host, arguments, variables, mounts, spec["command"], user, is_read_only).start()
+        return Container(
+            self.engine, pod.host, arguments, variables, mounts, spec["command"], user, is_read_only
+        ).start()
 
 
 def value_of(variable: Manifest, pod: Pod) -> str:
@@ -108,7 +127,9 @@ def value_of(variable: Manifest, pod: Pod) -> str:
 def volume(pod: Pod, name: str) -> Path:
     claims = [claim["metadata"] for claim in pod.workload.get("volumeClaimTemplates", [])]
     [source] = [source for source in pod.spec["volumes"] + claims if source["name"] == name]
-    if stored := source.get("configMap", {}).get("name") or source.get("secret", {}).get("secretName"):
+    if stored := source.get("configMap", {}).get("name") or source.get("secret", {}).get(
+        "secretName"
+    ):
         return Path("/run/objects", stored)
     folder = Path("/run/pods", pod.host.name, name)
     folder.mkdir(parents=True, exist_ok=True)
@@ -123,4 +144,7 @@ def probe(pod: Pod, container: Container) -> None:
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     for kind in ("livenessProbe", "readinessProbe"):
         if get := pod.spec["containers"][0].get(kind, {}).get("httpGet"):
-            container.until(Http(tls).call, f"{get.get('scheme', 'HTTP')}://{pod.host.address}:{get['port']}{get['path']}")
+            container.until(
+                Http(tls).call,
+                f"{get.get('scheme', 'HTTP')}://{pod.host.address}:{get['port']}{get['path']}",
+            )

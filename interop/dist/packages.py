@@ -13,13 +13,22 @@ from suitekit.processes import run, start
 from suitekit.waiting import eventually
 
 # A server's settings, and the options with which a tutorial formats its folder.
-TUTORIALS = {"config/server.properties": ["--standalone"], "config/kraft/server.properties": [], "etc/kafka/server.properties": None}
+TUTORIALS = {
+    "config/server.properties": ["--standalone"],
+    "config/kraft/server.properties": [],
+    "etc/kafka/server.properties": None,
+}
 DATA = Path("/tmp/kraft-combined-logs")
 
 
 def workflow(_packages: Path) -> None:
     run("actionlint", *ROOT.glob(".github/workflows/*"))
-    run("shellcheck", *ROOT.glob("packaging/image/*"), *ROOT.glob("packaging/helm/**/*.sh"), *ROOT.glob("interop/dist/*.sh"))
+    run(
+        "shellcheck",
+        *ROOT.glob("packaging/image/*"),
+        *ROOT.glob("packaging/helm/**/*.sh"),
+        *ROOT.glob("interop/dist/*.sh"),
+    )
 
 
 def checksums(packages: Path) -> None:
@@ -64,8 +73,20 @@ def tutorials(packages: Path) -> None:
         eventually(Http().call, "http://localhost:9644/readyz")
         topic = ["--bootstrap-server", "localhost:9092", "--topic", "events"]
         run("bin/kafka-topics.sh", "--create", *topic)
-        run("bin/kafka-console-producer.sh", *topic, "--command-config", "config/producer.properties", stdin="first\n")
-        first = ["--from-beginning", "--max-messages", "1", "--command-config", "config/consumer.properties"]
+        run(
+            "bin/kafka-console-producer.sh",
+            *topic,
+            "--command-config",
+            "config/producer.properties",
+            stdin="first\n",
+        )
+        first = [
+            "--from-beginning",
+            "--max-messages",
+            "1",
+            "--command-config",
+            "config/consumer.properties",
+        ]
         same(run("bin/kafka-console-consumer.sh", *topic, *first), "first\n")
         if options is None:
             other_servers()
@@ -76,7 +97,9 @@ def tutorials(packages: Path) -> None:
 
 def other_servers() -> None:
     Path("test.txt").write_text("foo\nbar\n")
-    files = [f"config/connect-{name}.properties" for name in ("standalone", "file-source", "file-sink")]
+    files = [
+        f"config/connect-{name}.properties" for name in ("standalone", "file-source", "file-sink")
+    ]
     worker = start_logged("bin/connect-standalone.sh", *files)
     eventually(lambda: same(Path("test.sink.txt").read_text(), "foo\nbar\n"))
     worker.terminate()

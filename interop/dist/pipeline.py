@@ -28,7 +28,9 @@ class Http:
     """A client that keeps its cookies."""
 
     def __init__(self, tls: ssl.SSLContext | None = None, login: str = "") -> None:
-        self.opener = request.build_opener(request.HTTPSHandler(context=tls), request.HTTPCookieProcessor())
+        self.opener = request.build_opener(
+            request.HTTPSHandler(context=tls), request.HTTPCookieProcessor()
+        )
         self.login = login
 
     def call(self, url: str, body: object = None, method: str | None = None) -> str:
@@ -37,10 +39,14 @@ class Http:
             headers["Authorization"] = "Basic " + base64.b64encode(self.login.encode()).decode()
         data = None if body is None else json.dumps(body).encode()
         try:
-            with self.opener.open(request.Request(url, data, headers, method=method), timeout=90) as response:
+            with self.opener.open(
+                request.Request(url, data, headers, method=method), timeout=90
+            ) as response:
                 return response.read().decode()
         except error.HTTPError as response:
-            raise AssertionError(f"{url}: status {response.code}: {response.read().decode()}") from None
+            raise AssertionError(
+                f"{url}: status {response.code}: {response.read().decode()}"
+            ) from None
 
 
 def produce(client: list[str], topic: str, value: str) -> None:
@@ -66,7 +72,10 @@ def check_pipeline(containers: list[Container], browser: Http, console: str, rep
     node.run("mainstem", "topic", "create", "lines")
     # Workers refuse changes while they rebalance.
     eventually(browser.call, f"{console}/connect/default/connectors/lines/config", CONNECTOR, "PUT")
-    browser.call(f"{console}/sql/ksql", {"ksql": STATEMENTS, "streamsProperties": {"auto.offset.reset": "earliest"}})
+    browser.call(
+        f"{console}/sql/ksql",
+        {"ksql": STATEMENTS, "streamsProperties": {"auto.offset.reset": "earliest"}},
+    )
     append("tea\ntea\ncake\n", teas=2)
     eventually(browser.call, f"{console}/registry/subjects/COUNTS-value/versions/1")
     eventually(lambda: contains(browser.call(f"{console}/api/topics"), "COUNTS"))
@@ -80,4 +89,11 @@ def check_pipeline(containers: list[Container], browser: Http, console: str, rep
     append("tea\n", teas=3)
     for container in containers:
         container.check_running()
-        same([line for line in container.log.read_text().splitlines() if "AUTHORIZATION_FAILED" in line], [])
+        same(
+            [
+                line
+                for line in container.log.read_text().splitlines()
+                if "AUTHORIZATION_FAILED" in line
+            ],
+            [],
+        )

@@ -47,7 +47,11 @@ def five_minutes(folder: Path) -> None:
             try:
                 assert dev.stdout
                 addresses = json.loads(dev.stdout.readline())
-                keys = {"MAINSTEM_BOOTSTRAP_SERVER": "kafka", "MAINSTEM_CONNECT_URL": "connect", "MAINSTEM_SQL_URL": "sql"}
+                keys = {
+                    "MAINSTEM_BOOTSTRAP_SERVER": "kafka",
+                    "MAINSTEM_CONNECT_URL": "connect",
+                    "MAINSTEM_SQL_URL": "sql",
+                }
                 type_commands(folder, {variable: addresses[key] for variable, key in keys.items()})
             finally:
                 dev.terminate()

@@ -38,11 +38,17 @@ def values_of_each_type_return_unchanged(platform: Platform) -> None:
         ("STRING", "bytes", "'é😀'"),
         ("BYTES", "bytes", "'/wA='"),
         ("DECIMAL(30, 2)", "bytes", "1234567890123456789012345678.90"),
-        (nested, "bytes", "STRUCT(a := ARRAY[1E-1, 1E300, 1E0 / 3, NULL], m := MAP(1 := '/wA='), t := '2020-01-01')"),
+        (
+            nested,
+            "bytes",
+            "STRUCT(a := ARRAY[1E-1, 1E300, 1E0 / 3, NULL], m := MAP(1 := '/wA='), t := '2020-01-01')",
+        ),
     ]:
         declare(platform, f"same(x {kind}) RETURNS {kind}", export)
         given = f"CAST({value} AS {kind})"
-        found = platform.select(f"SELECT same({given}) = {given}, same(CAST(NULL AS {kind})) FROM pair;")
+        found = platform.select(
+            f"SELECT same({given}) = {given}, same(CAST(NULL AS {kind})) FROM pair;"
+        )
         assert found == [[True, None]] * 2, (kind, found)
     assert 'mainstem_wasm_calls_total{function="SAME"} 22' in platform.sql.send("GET", "/metrics")
     refused("uses the module", platform.module, "delete", "faulty")
@@ -68,7 +74,11 @@ def bad_modules_are_refused(platform: Platform) -> None:
     ]:
         (platform.folder / "bad.wasm").write_bytes(content)
         refused(expected, platform.module, "add", platform.folder / "bad.wasm")
-    refused("no module `bad`", platform.execute, "CREATE FUNCTION f() RETURNS INT LANGUAGE WASM AS 'bad';")
+    refused(
+        "no module `bad`",
+        platform.execute,
+        "CREATE FUNCTION f() RETURNS INT LANGUAGE WASM AS 'bad';",
+    )
     refused("function `absent`", declare, platform, "absent() RETURNS INT")
     refused("must have [i64] -> [i32]", declare, platform, "i32(x BIGINT) RETURNS INT")
 
@@ -104,7 +114,9 @@ def limits_fail_their_query(platform: Platform) -> None:
         declare(platform, f"{name}() RETURNS STRING")
         refused(expected, platform.select, f"SELECT IFNULL(TRY({name}()), '') FROM pair;")
     platform.execute("CREATE TABLE seen AS SELECT n, COUNT(*) AS c FROM pair GROUP BY n;")
-    capped = '(module (memory 1 2) (func (export "capped") (result i32) (memory.grow (i32.const 2))))'
+    capped = (
+        '(module (memory 1 2) (func (export "capped") (result i32) (memory.grow (i32.const 2))))'
+    )
     platform.module("add", platform.assemble("capped", capped))
     platform.execute("CREATE FUNCTION capped() RETURNS INT LANGUAGE WASM AS 'capped';")
     refused("cannot grow", platform.select, "SELECT capped() FROM pair;")
@@ -132,7 +144,9 @@ def a_test_finds_state_between_rows(platform: Platform) -> None:
         CREATE STREAM a (n INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');
         CREATE STREAM b AS SELECT counter() AS n FROM a;
         INSERT INTO a VALUES (0), (0); ASSERT VALUES b (n) VALUES (1); ASSERT VALUES b (n) VALUES (2);""")
-    refused("keeps state", run, platform.binary, "sql", "test", script, "--module", faulty(platform))
+    refused(
+        "keeps state", run, platform.binary, "sql", "test", script, "--module", faulty(platform)
+    )
 
 
 def totals_survive_a_limit_a_kill_and_a_missing_module(platform: Platform) -> None:

@@ -56,12 +56,30 @@ class Platform:
     def __init__(self, binary: str, bootstrap: str, folder: Path) -> None:
         self.binary, self.bootstrap, self.folder = binary, bootstrap, folder
         cluster = f"--override=bootstrap.servers={bootstrap}"
-        streams = [f"state.dir={folder}/state", "session.timeout.ms=6000", "processing.guarantee=exactly_once_v2"]
-        sql = [binary, "sql", "server", cluster, *(f"--override=ksql.streams.{it}" for it in streams)]
+        streams = [
+            f"state.dir={folder}/state",
+            "session.timeout.ms=6000",
+            "processing.guarantee=exactly_once_v2",
+        ]
+        sql = [
+            binary,
+            "sql",
+            "server",
+            cluster,
+            *(f"--override=ksql.streams.{it}" for it in streams),
+        ]
         self.sql = Server(
-            [*sql, "--override=ksql.query.retry.backoff.initial.ms=1000"], folder / "sql.log", "/chc/ready"
+            [*sql, "--override=ksql.query.retry.backoff.initial.ms=1000"],
+            folder / "sql.log",
+            "/chc/ready",
         )
-        connect = [binary, "connect", "run", cluster, f"--override=offset.storage.file.filename={folder}/offsets"]
+        connect = [
+            binary,
+            "connect",
+            "run",
+            cluster,
+            f"--override=offset.storage.file.filename={folder}/offsets",
+        ]
         self.connect = Server(connect, folder / "connect.log", "/health")
 
     def execute(self, statements: str) -> str:
@@ -83,10 +101,26 @@ class Platform:
         self.produce(name, rows)
 
     def produce(self, topic: str, rows: Iterable[object]) -> None:
-        run(self.binary, "produce", topic, "-b", self.bootstrap, stdin="".join(json.dumps(row) + "\n" for row in rows))
+        run(
+            self.binary,
+            "produce",
+            topic,
+            "-b",
+            self.bootstrap,
+            stdin="".join(json.dumps(row) + "\n" for row in rows),
+        )
 
     def values(self, topic: str) -> list[Any]:
-        text = run(self.binary, "consume", topic, "-e", "-b", self.bootstrap, "-X", "isolation.level=read_committed")
+        text = run(
+            self.binary,
+            "consume",
+            topic,
+            "-e",
+            "-b",
+            self.bootstrap,
+            "-X",
+            "isolation.level=read_committed",
+        )
         return [json.loads(line) for line in text.splitlines()]
 
     def module(self, *arguments: str | Path, server: Server | None = None) -> str:

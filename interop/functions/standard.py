@@ -25,7 +25,10 @@ EXPRESSIONS: list[str | tuple[str, str]] = [
     *(f"{name}(s)" for name in ["LOWER", "UPPER", "LENGTH", "LTRIM", "RTRIM", "REVERSE"]),
     *(f"{name}(s, n)" for name in ["LEFT", "RIGHT", "REPEAT"]),
     *(f"TRIM({side} 'a-' FROM s)" for side in ["BOTH", "LEADING", "TRAILING", ""]),
-    ("UNIX_TIMESTAMP(TIMESTAMPADD(MONTH, n, FLOOR(t TO DAY)))", "EPOCH_MS(DATE_TRUNC('day', t) + TO_MONTHS(n))"),
+    (
+        "UNIX_TIMESTAMP(TIMESTAMPADD(MONTH, n, FLOOR(t TO DAY)))",
+        "EPOCH_MS(DATE_TRUNC('day', t) + TO_MONTHS(n))",
+    ),
     ("DATE_FORMAT(t, 'yyyy-MM-dd HH:mm')", "STRFTIME(t, '%Y-%m-%d %H:%M')"),
     ("s SIMILAR TO '%(a|[B.])_+.%'", r"REGEXP_FULL_MATCH(s, '.*(a|[B.]).+\..*')"),
     ("SPLIT_INDEX(s, '-', 1)", "SPLIT(s, '-')[2]"),
@@ -51,8 +54,12 @@ def load(platform: Platform, name: str) -> duckdb.DuckDBPyConnection:
 
     rows = [row(number) for number in range(300)]
     judge.execute(f"CREATE TABLE {name} (id INT, {COLUMNS})")
-    judge.executemany(f"INSERT INTO {name} VALUES (?, ?, ?, EPOCH_MS(?::BIGINT), EPOCH_MS(?::BIGINT))", rows)
-    platform.stream(name, f"id INT, {COLUMNS}", (dict(zip(["id", *"sntu"], row, strict=True)) for row in rows))
+    judge.executemany(
+        f"INSERT INTO {name} VALUES (?, ?, ?, EPOCH_MS(?::BIGINT), EPOCH_MS(?::BIGINT))", rows
+    )
+    platform.stream(
+        name, f"id INT, {COLUMNS}", (dict(zip(["id", *"sntu"], row, strict=True)) for row in rows)
+    )
     return judge
 
 
@@ -65,7 +72,9 @@ def expressions_equal_duckdbs(platform: Platform) -> None:
     expected = judge.execute(f"SELECT [{theirs}], * FROM samples ORDER BY id").fetchall()
     until_matches(lambda: len(platform.values("COMPUTED")), len(expected))
     for found, (values, *row) in zip(platform.values("COMPUTED"), expected, strict=True):
-        for (text, _), *results in zip(pairs, values, found["INLINE"], found["CALLED"], strict=True):
+        for (text, _), *results in zip(
+            pairs, values, found["INLINE"], found["CALLED"], strict=True
+        ):
             assert len(set(results)) == 1, (text, row, results)
 
 

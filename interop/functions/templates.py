@@ -22,13 +22,24 @@ def check(platform: Platform, language: str, output: str, *build: str) -> None:
     run(*build, cwd=folder)
     module = folder / output / "cards.wasm"
     run(platform.binary, "sql", "test", TEMPLATES / "test.sql", "--module", module)
-    assert platform.module("add", module, server=platform.connect) == hashlib.sha256(module.read_bytes()).hexdigest()
-    platform.execute((TEMPLATES / "functions.sql").read_text().replace("CREATE", "CREATE OR REPLACE"))
+    assert (
+        platform.module("add", module, server=platform.connect)
+        == hashlib.sha256(module.read_bytes()).hexdigest()
+    )
+    platform.execute(
+        (TEMPLATES / "functions.sql").read_text().replace("CREATE", "CREATE OR REPLACE")
+    )
     dice = random.Random(SEED)
-    texts = ["".join(dice.choices(dice.choice(["0123456789", "a É😀7"]), k=dice.randrange(20))) for _ in range(500)]
+    texts = [
+        "".join(dice.choices(dice.choice(["0123456789", "a É😀7"]), k=dice.randrange(20)))
+        for _ in range(500)
+    ]
     platform.stream(language, "s STRING", ({"s": text} for text in texts))
     expected = json.loads(run("node", HERE / "judge.mjs", module, stdin=json.dumps(texts)))
-    assert platform.select(f"SELECT TRY(luhn(s)), initials(s), add_digits(5, s) FROM {language};") == expected
+    assert (
+        platform.select(f"SELECT TRY(luhn(s)), initials(s), add_digits(5, s) FROM {language};")
+        == expected
+    )
 
 
 def template_for_assemblyscript(platform: Platform) -> None:
@@ -37,7 +48,17 @@ def template_for_assemblyscript(platform: Platform) -> None:
 
 def template_for_go(platform: Platform) -> None:
     go = ["env", "GOOS=wasip1", "GOARCH=wasm", os.environ["GO"]]
-    check(platform, "go", ".", *go, "build", "-buildvcs=false", "-buildmode=c-shared", "-o", "cards.wasm")
+    check(
+        platform,
+        "go",
+        ".",
+        *go,
+        "build",
+        "-buildvcs=false",
+        "-buildmode=c-shared",
+        "-o",
+        "cards.wasm",
+    )
 
 
 def template_for_rust(platform: Platform) -> None:
@@ -63,9 +84,14 @@ def cost_of_a_call(platform: Platform) -> None:
 
     def seconds() -> float:
         lines = platform.sql.send("GET", "/metrics").splitlines()
-        return next(float(line.split()[1]) for line in lines if line.startswith("process_cpu_seconds_total"))
+        return next(
+            float(line.split()[1]) for line in lines if line.startswith("process_cpu_seconds_total")
+        )
 
     for condition in ["LEN(s) = 16", "is_long(s)", "luhn(s)"]:
         before = seconds()
         assert platform.select(f"SELECT COUNT(*) FROM numbers WHERE {condition};") == [[rows]]
-        print(f"figure: {condition}: {(seconds() - before) / rows * 1e6:.2f} CPU-microseconds a row", file=sys.stderr)
+        print(
+            f"figure: {condition}: {(seconds() - before) / rows * 1e6:.2f} CPU-microseconds a row",
+            file=sys.stderr,
+        )

@@ -20,7 +20,11 @@ def sink(platform: Platform, topic: str, *steps: dict[str, str]) -> dict[str, st
         "value.converter": "JsonConverter",
         "value.converter.schemas.enable": "false",
         "transforms": ",".join(f"t{index}" for index in range(len(steps))),
-        **{f"transforms.t{index}.{key}": value for index, step in enumerate(steps) for key, value in step.items()},
+        **{
+            f"transforms.t{index}.{key}": value
+            for index, step in enumerate(steps)
+            for key, value in step.items()
+        },
     }
 
 
@@ -33,7 +37,12 @@ def sql_equals_a_chain_of_kafkas_classes(platform: Platform) -> None:
         {"field": "id", "type": "int16", "default": 1},
         {"field": "eMail", "type": "string", "optional": True},
         {"field": "pin", "type": "string"},
-        {"field": "made", "type": "int64", "name": "io.debezium.time.MicroTimestamp", "parameters": {"a": "b"}},
+        {
+            "field": "made",
+            "type": "int64",
+            "name": "io.debezium.time.MicroTimestamp",
+            "parameters": {"a": "b"},
+        },
     ]
     payload = {"id": 7, "eMail": "a@b", "pin": "1", "made": 5}
     envelope = {"schema": {"type": "struct", "name": "User", "fields": fields}, "payload": payload}
@@ -55,7 +64,9 @@ def sql_equals_a_chain_of_kafkas_classes(platform: Platform) -> None:
     for topic, value, has_schemas in [("typed", envelope, "true"), ("plain", payload, "false")]:
         platform.stream(topic, "id INT", [value])
         converter = {"value.converter.schemas.enable": has_schemas}
-        [ours], [theirs] = (preview(platform, sink(platform, topic, *it) | converter) for it in ([sql], chain))
+        [ours], [theirs] = (
+            preview(platform, sink(platform, topic, *it) | converter) for it in ([sql], chain)
+        )
         assert ours == theirs, (ours, theirs)
     for condition, expected in [
         ("eMail = = 1", "line 1:9"),
@@ -63,16 +74,21 @@ def sql_equals_a_chain_of_kafkas_classes(platform: Platform) -> None:
         ("eMail > 1", "line 1:7"),
     ]:
         wrong = sink(platform, "plain", sql | {"where": condition})
-        assert expected in (found := platform.connect.send("PUT", f"{PLUGIN}/validate", wrong)), found[:2000]
+        assert expected in (found := platform.connect.send("PUT", f"{PLUGIN}/validate", wrong)), (
+            found[:2000]
+        )
         refused(expected, platform.connect.send, "PUT", "/connectors/plain/config", wrong)
 
 
 def a_limit_is_never_tolerated(platform: Platform) -> None:
-    version = "own@" + platform.module("add", faulty(platform), "--name", "own", server=platform.connect)
+    version = "own@" + platform.module(
+        "add", faulty(platform), "--name", "own", server=platform.connect
+    )
     step = {
         "type": "Sql",
         "functions": "".join(
-            f"CREATE FUNCTION {it}() RETURNS STRING LANGUAGE WASM AS '{version}';" for it in ["fails", "floods"]
+            f"CREATE FUNCTION {it}() RETURNS STRING LANGUAGE WASM AS '{version}';"
+            for it in ["fails", "floods"]
         ),
         "columns": "n INT",
         "select": "CASE n WHEN 2 THEN fails() WHEN 4 THEN floods() ELSE n::STRING END AS ROWVALUE",
@@ -80,11 +96,17 @@ def a_limit_is_never_tolerated(platform: Platform) -> None:
     platform.stream("tolerant", "n INT", [{"n": n} for n in (1, 2, 3)])
     (output := platform.folder / "tolerant.txt").touch()
     platform.connect.send(
-        "PUT", "/connectors/tolerant/config", sink(platform, "tolerant", step) | {"errors.tolerance": "all"}
+        "PUT",
+        "/connectors/tolerant/config",
+        sink(platform, "tolerant", step) | {"errors.tolerance": "all"},
     )
     until_matches(output.read_text, "1\n3\n")
     platform.produce("tolerant", [{"n": 4}, {"n": 5}])
-    until_matches(lambda: platform.connect.send("GET", "/connectors/tolerant/status"), "mainstem.wasm.fuel")
+    until_matches(
+        lambda: platform.connect.send("GET", "/connectors/tolerant/status"), "mainstem.wasm.fuel"
+    )
     assert "5" not in output.read_text()
-    refused("connector tolerant", lambda: platform.module("delete", version, server=platform.connect))
+    refused(
+        "connector tolerant", lambda: platform.module("delete", version, server=platform.connect)
+    )
     platform.connect.send("DELETE", "/connectors/tolerant")

@@ -46,7 +46,9 @@ def until(what: str, holds: Callable[[], Any]) -> None:
 
 
 def write(topic: str, values: list[bytes], cluster: str = OLD) -> None:
-    producer = Producer({"bootstrap.servers": cluster, "compression.type": "zstd", "message.max.bytes": 10**7})
+    producer = Producer(
+        {"bootstrap.servers": cluster, "compression.type": "zstd", "message.max.bytes": 10**7}
+    )
     for value in values:
         producer.produce(topic, value)
     assert producer.flush(60) == 0
@@ -54,7 +56,12 @@ def write(topic: str, values: list[bytes], cluster: str = OLD) -> None:
 
 def read(cluster: str, topic: str) -> list[tuple[bytes, int]]:
     consumer = Consumer(
-        {"bootstrap.servers": cluster, "group.id": "-", "enable.auto.commit": False, "enable.partition.eof": True}
+        {
+            "bootstrap.servers": cluster,
+            "group.id": "-",
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+        }
     )
     consumer.assign([TopicPartition(topic, 0, -2)])
     records = []
@@ -64,20 +71,28 @@ def read(cluster: str, topic: str) -> list[tuple[bytes, int]]:
     return records
 
 
-def commit(offset: int, group: str = "connect-search", cluster: str = OLD, topic: str = "device-heartbeats") -> None:
+def commit(
+    offset: int, group: str = "connect-search", cluster: str = OLD, topic: str = "device-heartbeats"
+) -> None:
     offsets = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, offset)])
     results(ADMINS[cluster].alter_consumer_group_offsets([offsets]))
 
 
 def member(cluster: str, group: str) -> Consumer:
-    consumer = Consumer({"bootstrap.servers": cluster, "group.id": group, "enable.auto.commit": False})
+    consumer = Consumer(
+        {"bootstrap.servers": cluster, "group.id": group, "enable.auto.commit": False}
+    )
     consumer.subscribe(["orders"])
     until(f"{group} has a member", lambda: consumer.poll(0) or consumer.assignment())
     return consumer
 
 
 def register(cluster: str, schema: str) -> None:
-    write("_schemas", [json.dumps({"subject": "s", "version": 1, "id": 1, "schema": f'"{schema}"'}).encode()], cluster)
+    write(
+        "_schemas",
+        [json.dumps({"subject": "s", "version": 1, "id": 1, "schema": f'"{schema}"'}).encode()],
+        cluster,
+    )
 
 
 def setting(topic: str, key: str) -> str:
@@ -85,12 +100,20 @@ def setting(topic: str, key: str) -> str:
 
 
 def acls(cluster: str) -> set[AclBinding]:
-    return set(ADMINS[cluster].describe_acls(AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")).result())
+    return set(
+        ADMINS[cluster]
+        .describe_acls(AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY"))
+        .result()
+    )
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [BINARY, "mirror", *words, *ARGUMENTS], capture_output=True, text=True, timeout=120, check=False
+        [BINARY, "mirror", *words, *ARGUMENTS],
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
     )
 
 
@@ -129,7 +152,11 @@ UNFINISHED = {"unfinished stamped", "unfinished User:app"}
 
 
 def prepare() -> None:
-    results(ADMINS[OLD].create_topics([NewTopic(name, 1, config=config) for name, config in TOPICS.items()]))
+    results(
+        ADMINS[OLD].create_topics(
+            [NewTopic(name, 1, config=config) for name, config in TOPICS.items()]
+        )
+    )
     results(ADMINS[OLD].create_acls(RULES))
     for topic in TOPICS:
         write(topic, [b"a", b"b", LARGE if topic == "secret-scans" else b"c"])
@@ -157,14 +184,18 @@ def only_schemas_that_clash_stop_the_start() -> None:
 
 
 def the_status_waits_for_an_open_transaction() -> None:
-    producer = Producer({"bootstrap.servers": OLD, "transactional.id": "open", "transaction.timeout.ms": 600_000})
+    producer = Producer(
+        {"bootstrap.servers": OLD, "transactional.id": "open", "transaction.timeout.ms": 600_000}
+    )
     producer.init_transactions()
     producer.begin_transaction()
     producer.produce("orders", b"aborted")
     producer.flush()
     write("orders", [b"behind"])
     with mirror():
-        until("only one partition lags", lambda: open_findings() == UNFINISHED | {"waiting orders-0"})
+        until(
+            "only one partition lags", lambda: open_findings() == UNFINISHED | {"waiting orders-0"}
+        )
         assert acls(NEW) == set(RULES[:2]) and setting("orders", "retention.ms") == "-1"
         producer.abort_transaction()
         until("all is copied", lambda: open_findings() == UNFINISHED)
@@ -178,7 +209,11 @@ def a_deleted_copy_is_a_loss_and_a_purge_is_none() -> None:
     results(ADMINS[OLD].delete_records([TopicPartition("app-x-repartition", 0, 4)]))
     results(ADMINS[NEW].delete_topics(["orders"]))
     reason = run().stderr.splitlines()[-1]
-    assert "its copy was deleted" in reason and "--accept-loss" in reason and "repartition" not in reason, reason
+    assert (
+        "its copy was deleted" in reason
+        and "--accept-loss" in reason
+        and "repartition" not in reason
+    ), reason
     commit(1)
     assert open_findings() == UNFINISHED | {"conflict orders-0", "conflict connect-search"}
     commit(3)
@@ -207,11 +242,18 @@ def later_damage_makes_it_unsafe() -> None:
     commit(1, "early")
     members = [member(NEW, "early"), member(OLD, "uncommitted")]
     register(NEW, "long")
-    results(ADMINS[NEW].create_acls([AclBinding("TOPIC", "orders", "LITERAL", "User:*", "*", "WRITE", "DENY")]))
+    results(
+        ADMINS[NEW].create_acls(
+            [AclBinding("TOPIC", "orders", "LITERAL", "User:*", "*", "WRITE", "DENY")]
+        )
+    )
     # Compaction also removes the offset syncs of old records.
     results(ADMINS[NEW].delete_topics(["mm2-offset-syncs.old.internal"]))
     results(ADMINS[NEW].delete_records([TopicPartition("secret-scans", 0, 1)]))
-    conflicts = {f"conflict {name}" for name in ("connect-search", "early", "_schemas", "User:*", "secret-scans-0")}
+    conflicts = {
+        f"conflict {name}"
+        for name in ("connect-search", "early", "_schemas", "User:*", "secret-scans-0")
+    }
     until("all damage is found", lambda: open_findings() == conflicts | {"waiting uncommitted"})
     for consumer in members:
         consumer.close()

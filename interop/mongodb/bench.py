@@ -22,7 +22,10 @@ def measure(name: str, rows: int, runs: int, kinds: list[str]) -> None:
     """Each run works off the same backlog of inserts."""
     with ExitStack() as stack:
         database, broker = ReplicaSet(stack), Broker(stack)
-        worker, start = (Worker(stack, broker, name), database.client.admin.command("ping")["operationTime"])
+        worker, start = (
+            Worker(stack, broker, name),
+            database.client.admin.command("ping")["operationTime"],
+        )
         until("next second", lambda: datetime.now(UTC).timestamp() > start.time + 1)
         order = {
             "customer": "Ada Lovelace",
@@ -35,15 +38,27 @@ def measure(name: str, rows: int, runs: int, kinds: list[str]) -> None:
             "startup.mode": "timestamp",
             "startup.mode.timestamp.start.at.operation.time": str(start.time + 1),
         }
-        debezium = database.debezium("d") | {"key.converter.schemas.enable": "false", "value.converter.schemas.enable": "false"}
+        debezium = database.debezium("d") | {
+            "key.converter.schemas.enable": "false",
+            "value.converter.schemas.enable": "false",
+        }
         sources = {"stream": source, "copy": database.source("d"), "debezium-snapshot": debezium}
-        sources["debezium-stream"] = debezium | {"snapshot.mode": "no_data", "capture.start.op.time": str((start.time + 1) << 32)}
+        sources["debezium-stream"] = debezium | {
+            "snapshot.mode": "no_data",
+            "capture.start.op.time": str((start.time + 1) << 32),
+        }
 
         def run(kind: str, number: int) -> float:
             connector, timer = f"{kind}{number}", CpuTimer(worker.process.pid)
             if kind == "sink":
-                worker.create(connector, database.sink("stream0.d.c") | CHANGES | {"collection": connector})
-                until("documents", lambda: database.client["copy"][connector].estimated_document_count() == rows, 900)
+                worker.create(
+                    connector, database.sink("stream0.d.c") | CHANGES | {"collection": connector}
+                )
+                until(
+                    "documents",
+                    lambda: database.client["copy"][connector].estimated_document_count() == rows,
+                    900,
+                )
             else:
                 worker.create(connector, sources[kind] | {"topic.prefix": connector})
                 until("records", lambda: broker.count(f"{connector}.d.c") == rows, 900)

@@ -43,7 +43,9 @@ until = partial(waiting.until, ignoring=(OSError, ConnectionFailure, WriteConcer
 def all_types() -> RawBSONDocument:
     """PyMongo cannot write undefined, symbols and pointers, so their bytes are appended."""
     options = json_util.JSONOptions(datetime_conversion=bson.DatetimeConversion.DATETIME_MS)
-    document = json_util.loads(Path(__file__).with_name("types.json").read_text("utf-8"), json_options=options)
+    document = json_util.loads(
+        Path(__file__).with_name("types.json").read_text("utf-8"), json_options=options
+    )
     del document["deprecated"]
     body = bson.encode(document)[4:-1] + b"\x06u\0\x0es\0\2\0\0\0s\0\x0cp\0\2\0\0\0c\0" + bytes(13)
     return RawBSONDocument((len(body) + 4).to_bytes(4, "little") + body)
@@ -90,12 +92,12 @@ class Mongod(Server):
     def __init__(self, stack: ExitStack, options: Sequence[str]) -> None:
         super().__init__(stack)
         (self.folder / "data").mkdir()
-        fixed = (
-            "--dbpath=data --bind_ip=127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB=0.25 --setParameter=enableTestCommands=1"
-        )
+        fixed = "--dbpath=data --bind_ip=127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB=0.25 --setParameter=enableTestCommands=1"
         self.command = [os.environ["MONGOD"], f"--port={self.port}", *fixed.split(), *options]
         self.start()
-        self.client = stack.enter_context(MongoClient(self.address, directConnection=True, w="majority"))
+        self.client = stack.enter_context(
+            MongoClient(self.address, directConnection=True, w="majority")
+        )
 
     def is_primary(self) -> bool:
         return self.client.admin.command("hello")["isWritablePrimary"]
@@ -109,13 +111,17 @@ class Mongod(Server):
 
 
 class ReplicaSet:
-    def __init__(self, stack: ExitStack, size: int = 1, options: Sequence[str] = (), name: str = "rs") -> None:
+    def __init__(
+        self, stack: ExitStack, size: int = 1, options: Sequence[str] = (), name: str = "rs"
+    ) -> None:
         self.name = name
         self.members = [Mongod(stack, [f"--replSet={name}", *options]) for _ in range(size)]
         self.initiate()
         # The hosts are out of order, which must not show in the name of an offset.
         self.uri = f"mongodb://{','.join(sorted((member.address for member in self.members), reverse=True))}/?replicaSet={name}"
-        self.client = stack.enter_context(MongoClient(self.uri, w="majority", serverSelectionTimeoutMS=120_000))
+        self.client = stack.enter_context(
+            MongoClient(self.uri, w="majority", serverSelectionTimeoutMS=120_000)
+        )
 
     def initiate(self) -> None:
         members = [
@@ -123,10 +129,18 @@ class ReplicaSet:
             for index, member in enumerate(self.members)
         ]
         timing = {"electionTimeoutMillis": 5000, "heartbeatIntervalMillis": 500}
-        self.members[0].client.admin.command("replSetInitiate", {"_id": self.name, "members": members, "settings": timing})
+        self.members[0].client.admin.command(
+            "replSetInitiate", {"_id": self.name, "members": members, "settings": timing}
+        )
         until("primary", lambda: any(member.is_primary() for member in self.members))
         # A member in its initial sync waits for a killed source, and acknowledges no write meanwhile.
-        until("initial sync", lambda: all(it.is_primary() or it.client.admin.command("hello")["secondary"] for it in self.members))
+        until(
+            "initial sync",
+            lambda: all(
+                it.is_primary() or it.client.admin.command("hello")["secondary"]
+                for it in self.members
+            ),
+        )
 
     def primary(self) -> Mongod:
         address = self.client.admin.command("hello")["me"]
@@ -142,7 +156,11 @@ class ReplicaSet:
 
     def debezium(self, database: str) -> Json:
         settings = {"mongodb.connection.string": self.uri, "database.include.list": database}
-        return {"connector.class": "io.debezium.connector.mongodb.MongoDbConnector"} | settings | WITH_SCHEMAS
+        return (
+            {"connector.class": "io.debezium.connector.mongodb.MongoDbConnector"}
+            | settings
+            | WITH_SCHEMAS
+        )
 
     def sink(self, topic: str) -> Json:
         return {
@@ -216,10 +234,16 @@ class Broker(Server):
 class Worker(Server):
     """Our worker, or under the name `theirs` Apache Kafka's with the original jars."""
 
-    def __init__(self, stack: ExitStack, broker: Broker, name: str = "ours", flush_ms: int = 500) -> None:
+    def __init__(
+        self, stack: ExitStack, broker: Broker, name: str = "ours", flush_ms: int = 500
+    ) -> None:
         super().__init__(stack)
         self.name = name
-        settings: Json = {"bootstrap.servers": broker.address, "group.id": name, "listeners": f"http://{self.address}"}
+        settings: Json = {
+            "bootstrap.servers": broker.address,
+            "group.id": name,
+            "listeners": f"http://{self.address}",
+        }
         settings |= {
             "key.converter": STRING,
             "value.converter": STRING,
@@ -227,7 +251,10 @@ class Worker(Server):
             "scheduled.rebalance.max.delay.ms": 0,
         }
         for store in ("config", "offset", "status"):
-            settings |= {f"{store}.storage.topic": f"{name}-{store}", f"{store}.storage.replication.factor": 1}
+            settings |= {
+                f"{store}.storage.topic": f"{name}-{store}",
+                f"{store}.storage.replication.factor": 1,
+            }
         if name == "theirs":
             settings |= {"plugin.path": os.environ["PLUGINS"], "plugin.discovery": "only_scan"}
             program = [
@@ -240,7 +267,10 @@ class Worker(Server):
             ]
         else:
             for client in ("", "consumer."):
-                settings |= {client + "session.timeout.ms": 3000, client + "heartbeat.interval.ms": 300}
+                settings |= {
+                    client + "session.timeout.ms": 3000,
+                    client + "heartbeat.interval.ms": 300,
+                }
             program = [os.environ["MAINSTEM"], "connect", "run"]
         self.command = [*program, self.configure(settings)]
         self.start()
@@ -256,15 +286,23 @@ class Worker(Server):
         raise TimeoutError(f"{method} {path}: the worker stays in a rebalance")
 
     def create(self, name: str, settings: Json, state: str = "RUNNING") -> None:
-        self.request("POST", "/connectors", {"name": name, "config": settings, "initial_state": state})
+        self.request(
+            "POST", "/connectors", {"name": name, "config": settings, "initial_state": state}
+        )
 
     def wait_for_status(self, name: str, text: str) -> None:
-        until(f"`{text}` in the status of {name}", lambda: text in json.dumps(self.request("GET", f"/connectors/{name}/status")))
+        until(
+            f"`{text}` in the status of {name}",
+            lambda: text in json.dumps(self.request("GET", f"/connectors/{name}/status")),
+        )
 
     def accept_loss(self, name: str, text: str) -> None:
         self.wait_for_status(name, text)
         self.wait_for_status(name, "FAILED")
-        until("accepted loss", lambda: self.request("POST", f"/connectors/{name}/accept-loss")["accepted"])
+        until(
+            "accepted loss",
+            lambda: self.request("POST", f"/connectors/{name}/accept-loss")["accepted"],
+        )
 
     def stop(self, name: str) -> None:
         self.request("PUT", f"/connectors/{name}/stop")

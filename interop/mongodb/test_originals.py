@@ -29,18 +29,31 @@ PLAIN = {
     "none": None,
 }
 STRUCTS = {"output.format.key": "schema", "output.format.value": "schema"}
-UNWRAP = {"transforms": "u", "transforms.u.type": "io.debezium.connector.mongodb.transforms.ExtractNewDocumentState"}
+UNWRAP = {
+    "transforms": "u",
+    "transforms.u.type": "io.debezium.connector.mongodb.transforms.ExtractNewDocumentState",
+}
 POST_IMAGES = {"capture.mode.full.update.type": "post_image"}
 KEY_SCHEMA = {
     "type": "record",
     "name": "K",
-    "fields": [{"name": "documentKey._id", "type": "string"}, {"name": "x", "type": "int", "default": 3}],
+    "fields": [
+        {"name": "documentKey._id", "type": "string"},
+        {"name": "x", "type": "int", "default": 3},
+    ],
 }
 
 SOURCES = [
     {},
-    CANONICAL | {"change.stream.full.document": "required", "change.stream.full.document.before.change": "whenAvailable"},
-    {"output.json.formatter": PACKAGE + "source.json.formatter.SimplifiedJson", "change.stream.document.key.as.key": "false"},
+    CANONICAL
+    | {
+        "change.stream.full.document": "required",
+        "change.stream.full.document.before.change": "whenAvailable",
+    },
+    {
+        "output.json.formatter": PACKAGE + "source.json.formatter.SimplifiedJson",
+        "change.stream.document.key.as.key": "false",
+    },
     {"output.format.value": "bson", "pipeline": "[{$addFields: {mark: /a/i}}]"},
     STRUCTS | {"output.schema.key": json.dumps(KEY_SCHEMA)},
 ]
@@ -66,13 +79,17 @@ SINKS = [
     {},
     {"value.converter": JSON, "value.converter.schemas.enable": "false"},
     ids("KafkaMetaData") | chain("KafkaMetaAdder", "NullFieldValueRemover"),
-    ids("PartialValue") | {"value.projection.type": "AllowList", "value.projection.list": "n,inner.a"},
+    ids("PartialValue")
+    | {"value.projection.type": "AllowList", "value.projection.list": "n,inner.a"},
     ids("FullKey")
     | chain("BlockListValueProjector")
     | {"value.projection.type": "BlockList", "value.projection.list": "inner.*,no*"},
-    chain("AllowListValueProjector") | {"value.projection.type": "AllowList", "value.projection.list": "_id,n,inner.b.**"},
-    chain("field.renaming.RenameByMapping") | {"field.renamer.mapping": '[{"oldName": "value.inner.a", "newName": "z"}]'},
-    chain("field.renaming.RenameByRegExp") | {"field.renamer.regexp": '[{"regexp": "value.*", "pattern": "n", "replace": "m"}]'},
+    chain("AllowListValueProjector")
+    | {"value.projection.type": "AllowList", "value.projection.list": "_id,n,inner.b.**"},
+    chain("field.renaming.RenameByMapping")
+    | {"field.renamer.mapping": '[{"oldName": "value.inner.a", "newName": "z"}]'},
+    chain("field.renaming.RenameByRegExp")
+    | {"field.renamer.regexp": '[{"regexp": "value.*", "pattern": "n", "replace": "m"}]'},
     {"writemodel.strategy": PACKAGE + "sink.writemodel.strategy.UpdateOneDefaultStrategy"},
     ids("PartialKey")
     | {"key.projection.type": "AllowList", "key.projection.list": "_id"}
@@ -94,7 +111,9 @@ def comparable(data: bytes | None) -> Json | None:
 
 def differences(ours: object, theirs: object, path: str = "") -> list[str]:
     if isinstance(ours, dict) and isinstance(theirs, dict) and ours.keys() == theirs.keys():
-        return [line for key in ours for line in differences(ours[key], theirs[key], f"{path}.{key}")]
+        return [
+            line for key in ours for line in differences(ours[key], theirs[key], f"{path}.{key}")
+        ]
     if isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
         return differences(dict(enumerate(ours)), dict(enumerate(theirs)), path)
     return [] if ours == theirs else [f"{path}\n  ours:   {ours}\n  theirs: {theirs}"]
@@ -112,7 +131,9 @@ class Originals(unittest.TestCase):
             self.fail("\n" + "\n".join(lines))
 
     def compare_sources(self, name: str, settings: Json, document: Json, count: int) -> None:
-        collection = self.database.client[name].create_collection("c", changeStreamPreAndPostImages={"enabled": True})
+        collection = self.database.client[name].create_collection(
+            "c", changeStreamPreAndPostImages={"enabled": True}
+        )
         collection.insert_one(document)
         for worker in self.workers:
             worker.create(name, settings | WITH_SCHEMAS | {"topic.prefix": worker.name})
@@ -120,7 +141,8 @@ class Originals(unittest.TestCase):
         key = {"_id": {"a": 1, "b": "x"}}
         with self.database.client.start_session() as session, session.start_transaction():
             collection.insert_one(
-                key | {"n": 1, "gone": True, "inner": {"a": 1, "b": 2}, "list": list(range(50))}, session=session
+                key | {"n": 1, "gone": True, "inner": {"a": 1, "b": 2}, "list": list(range(50))},
+                session=session,
             )
         collection.update_one(key, {"$set": {"inner.a": 2**40}, "$unset": {"gone": ""}})
         collection.update_one(key, [{"$set": {"list": {"$slice": ["$list", 49]}}}])
@@ -129,7 +151,10 @@ class Originals(unittest.TestCase):
         found = []
         for worker in self.workers:
             found.append(
-                [[comparable(it.key()), comparable(it.value())] for it in self.broker.read(f"{worker.name}.{name}.c", count)]
+                [
+                    [comparable(it.key()), comparable(it.value())]
+                    for it in self.broker.read(f"{worker.name}.{name}.c", count)
+                ]
             )
             worker.request("DELETE", f"/connectors/{name}")
         with self.subTest(settings):
@@ -139,54 +164,90 @@ class Originals(unittest.TestCase):
         self.broker.write(topic, records)
         for worker in self.workers:
             path = f"/connectors/{worker.name}-{topic}"
-            worker.create(f"{worker.name}-{topic}", self.database.sink(topic) | settings | {"database": worker.name})
+            worker.create(
+                f"{worker.name}-{topic}",
+                self.database.sink(topic) | settings | {"database": worker.name},
+            )
             until(
                 "commit",
                 lambda worker=worker, path=path: (
-                    f"'kafka_offset': {len(records)}" in str(worker.request("GET", f"{path}/offsets"))
+                    f"'kafka_offset': {len(records)}"
+                    in str(worker.request("GET", f"{path}/offsets"))
                 ),
             )
             worker.request("DELETE", path)
-        ours, theirs = (contents(self.database.client[worker.name][topic]) for worker in self.workers)
+        ours, theirs = (
+            contents(self.database.client[worker.name][topic]) for worker in self.workers
+        )
         with self.subTest(settings):
             self.assertTrue(theirs)
             self.expect_equal(ours, theirs)
 
     def test_source(self) -> None:
         for index, settings in enumerate(SOURCES):
-            self.compare_sources(f"m{index}", self.database.source(f"m{index}") | settings, all_types(), 6)
+            self.compare_sources(
+                f"m{index}", self.database.source(f"m{index}") | settings, all_types(), 6
+            )
         self.compare_sources(
-            "inferred", self.database.source("inferred") | STRUCTS | {"output.schema.infer.value": "true"}, PLAIN, 6
+            "inferred",
+            self.database.source("inferred") | STRUCTS | {"output.schema.infer.value": "true"},
+            PLAIN,
+            6,
         )
-        documents = {"publish.full.document.only": "true", "publish.full.document.only.tombstone.on.delete": "true"}
+        documents = {
+            "publish.full.document.only": "true",
+            "publish.full.document.only.tombstone.on.delete": "true",
+        }
         documents["pipeline"] = "[{$match: {operationType: {$ne: 'update'}}}]"
         self.compare_sources("documents", self.database.source("documents") | documents, PLAIN, 4)
         for index in (0, 1):
-            events = [(None, json.loads(record.value())["payload"]) for record in self.broker.read(f"theirs.m{index}.c", 6)]
+            events = [
+                (None, json.loads(record.value())["payload"])
+                for record in self.broker.read(f"theirs.m{index}.c", 6)
+            ]
             self.compare_sinks(f"events{index}", CHANGES, events[:3])
 
     def test_debezium(self) -> None:
         for index, settings in enumerate(DEBEZIUM):
-            self.compare_sources(f"d{index}", self.database.debezium(f"d{index}") | settings, all_types(), 7)
+            self.compare_sources(
+                f"d{index}", self.database.debezium(f"d{index}") | settings, all_types(), 7
+            )
         rewrite = {
             "delete.tombstone.handling.mode": "rewrite",
             "add.fields": "op",
             "flatten.struct": "true",
             "array.encoding": "document",
         }
-        for index, more in enumerate(({}, {f"transforms.u.{key}": value for key, value in rewrite.items()})):
-            self.compare_sources(f"u{index}", self.database.debezium(f"u{index}") | POST_IMAGES | UNWRAP | more, PLAIN, 6)
+        for index, more in enumerate(
+            ({}, {f"transforms.u.{key}": value for key, value in rewrite.items()})
+        ):
+            self.compare_sources(
+                f"u{index}",
+                self.database.debezium(f"u{index}") | POST_IMAGES | UNWRAP | more,
+                PLAIN,
+                6,
+            )
 
-    def compare_documents(self, name: str, settings: Json, documents: list[Json], count: int) -> None:
+    def compare_documents(
+        self, name: str, settings: Json, documents: list[Json], count: int
+    ) -> None:
         """Compares a snapshot, with the headers that do not name the run."""
         self.database.client[name].c.insert_many(documents)
         found = []
         for worker in self.workers:
-            more = {key: value.replace("TOPIC", f"{worker.name}.{name}.c") for key, value in settings.items()}
+            more = {
+                key: value.replace("TOPIC", f"{worker.name}.{name}.c")
+                for key, value in settings.items()
+            }
             worker.create(name, more | WITH_SCHEMAS | {"topic.prefix": worker.name})
             records = self.broker.read(f"{worker.name}.{name}.c", count)
-            headers = [[header for header in it.headers() or [] if "context" not in header[0]] for it in records]
-            found.append([headers, *([comparable(it.key()), comparable(it.value())] for it in records)])
+            headers = [
+                [header for header in it.headers() or [] if "context" not in header[0]]
+                for it in records
+            ]
+            found.append(
+                [headers, *([comparable(it.key()), comparable(it.value())] for it in records)]
+            )
             worker.request("DELETE", f"/connectors/{name}")
         with self.subTest(name):
             self.expect_equal(*found)
@@ -216,16 +277,35 @@ class Originals(unittest.TestCase):
         ]
         documents = [{"_id": key, "v": value} for key, value in zip(keys, values, strict=True)]
         self.compare_documents("k0", self.database.debezium("k0"), documents, 9)
-        self.compare_documents("k1", self.database.source("k1") | STRUCTS | {"output.schema.infer.value": "true"}, documents, 9)
+        self.compare_documents(
+            "k1",
+            self.database.source("k1") | STRUCTS | {"output.schema.infer.value": "true"},
+            documents,
+            9,
+        )
         # Debezium refuses this array.
         documents[5]["v"] = [{"a": 1}]
         self.compare_documents(
-            "k2", self.database.debezium("k2") | UNWRAP | {"transforms.u.add.headers": "op,collection"}, documents, 9
+            "k2",
+            self.database.debezium("k2") | UNWRAP | {"transforms.u.add.headers": "op,collection"},
+            documents,
+            9,
         )
 
     def test_outbox(self) -> None:
-        payload = {"id": ObjectId(bytes(12)), "lines": [{"n": 1}, {"n": 2}], "text": 'a,{"', "none": []}
-        event = {"aggregatetype": "order", "aggregateid": ObjectId(bytes(12)), "type": "new", "at": 5, "payload": payload}
+        payload = {
+            "id": ObjectId(bytes(12)),
+            "lines": [{"n": 1}, {"n": 2}],
+            "text": 'a,{"',
+            "none": [],
+        }
+        event = {
+            "aggregatetype": "order",
+            "aggregateid": ObjectId(bytes(12)),
+            "type": "new",
+            "at": 5,
+            "payload": payload,
+        }
         for expands in ("false", "true"):
             router = {
                 "type": "io.debezium.connector.mongodb.transforms.outbox.MongoEventRouter",
@@ -235,36 +315,72 @@ class Originals(unittest.TestCase):
                 "collection.expand.json.payload": expands,
                 "collection.fields.additional.placement": "type:header:eventType",
             }
-            settings = {"transforms": "o"} | {f"transforms.o.{key}": value for key, value in router.items()}
+            settings = {"transforms": "o"} | {
+                f"transforms.o.{key}": value for key, value in router.items()
+            }
             self.compare_documents(expands, self.database.debezium(expands) | settings, [event], 1)
 
     def test_qlik(self) -> None:
-        changes = ((1, "INSERT", 1), (2, "REFRESH", 1), (1, "UPDATE", 2), (3, "UPDATE", 2), (2, "DELETE", 1))
+        changes = (
+            (1, "INSERT", 1),
+            (2, "REFRESH", 1),
+            (1, "UPDATE", 2),
+            (3, "UPDATE", 2),
+            (2, "DELETE", 1),
+        )
         records = [
             (
                 f"{{id: {key}}}",
-                json.dumps({"message": {"headers": {"operation": op}, "data": {"a": 0, "n": n}, "beforeData": {"a": 0, "n": 1}}}),
+                json.dumps(
+                    {
+                        "message": {
+                            "headers": {"operation": op},
+                            "data": {"a": 0, "n": n},
+                            "beforeData": {"a": 0, "n": 1},
+                        }
+                    }
+                ),
             )
             for key, op, n in changes
         ]
-        self.compare_sinks("qlik", {"change.data.capture.handler": PACKAGE + "sink.cdc.qlik.rdbms.RdbmsHandler"}, records)
+        self.compare_sinks(
+            "qlik",
+            {"change.data.capture.handler": PACKAGE + "sink.cdc.qlik.rdbms.RdbmsHandler"},
+            records,
+        )
 
     def test_sink(self) -> None:
         records = [
-            (json.dumps({"_id": n % 3}), json.dumps({"_id": n % 2, "n": n, "none": None, "inner": {"b": {"c": 0.5}, "a": n}}))
+            (
+                json.dumps({"_id": n % 3}),
+                json.dumps(
+                    {"_id": n % 2, "n": n, "none": None, "inner": {"b": {"c": 0.5}, "a": n}}
+                ),
+            )
             for n in range(5)
         ]
         for index, settings in enumerate(SINKS):
             self.compare_sinks(f"s{index}", settings, records)
-        self.compare_sinks("deletes", ids("ProvidedInKey") | {"delete.on.null.values": "true"}, [*records, ('{"_id": 1}', None)])
+        self.compare_sinks(
+            "deletes",
+            ids("ProvidedInKey") | {"delete.on.null.values": "true"},
+            [*records, ('{"_id": 1}', None)],
+        )
         rows = [
             (key, json.dumps({"op": op, "after": {"id": 1, "op": op}}))
             for key, op in (("{id: 1}", "c"), ("{id: 2}", "r"), ("{id: 1}", "u"), ("{id: 2}", "d"))
         ]
-        self.compare_sinks("rows", {"change.data.capture.handler": PACKAGE + "sink.cdc.debezium.rdbms.RdbmsHandler"}, rows)
+        self.compare_sinks(
+            "rows",
+            {"change.data.capture.handler": PACKAGE + "sink.cdc.debezium.rdbms.RdbmsHandler"},
+            rows,
+        )
 
     def test_offsets_move_both_ways(self) -> None:
-        for name, settings in (("moved", self.database.source("moved")), ("events", self.database.debezium("events"))):
+        for name, settings in (
+            ("moved", self.database.source("moved")),
+            ("events", self.database.debezium("events")),
+        ):
             collection, offsets = self.database.client[name].c, None
             for turn, worker in enumerate([*self.workers, self.workers[0]]):
                 connector = f"{name}{turn}"

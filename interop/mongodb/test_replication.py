@@ -40,12 +40,19 @@ class Case(unittest.TestCase):
         self.broker = Broker(self.stack)
         self.worker = Worker(self.stack, self.broker, flush_ms=self.flush_ms)
 
-    def start_the_manuals_copy(self, database: ReplicaSet | Router) -> tuple[Collection, Collection]:
+    def start_the_manuals_copy(
+        self, database: ReplicaSet | Router
+    ) -> tuple[Collection, Collection]:
         page = (Path(__file__).parents[2] / "docs/connect/mongodb.md").read_text("utf-8")
         for block in page.split("```json")[1:]:
             connector = json.loads(block.split("```")[0])
             settings = connector["config"] | {"connection.uri": database.uri}
-            until("connector", partial(self.worker.request, "PUT", f"/connectors/{connector['name']}/config", settings))
+            until(
+                "connector",
+                partial(
+                    self.worker.request, "PUT", f"/connectors/{connector['name']}/config", settings
+                ),
+            )
         return database.client.shop.orders, database.client.archive.orders
 
     def expect_equal(self, source: Collection, copy: Collection) -> None:
@@ -64,11 +71,15 @@ def write_at_random(collection: Collection, seed: int) -> None:
             case 1:
                 collection.replace_one(key, {"n": number, "list": list(range(50))}, upsert=True)
             case 2:
-                collection.update_one(key, {"$inc": {"n": 1}, "$set": {f"field{seed}": generator.random()}})
+                collection.update_one(
+                    key, {"$inc": {"n": 1}, "$set": {f"field{seed}": generator.random()}}
+                )
             case 3:
                 collection.update_one(key, {"$unset": {"n": ""}})
             case _:
-                collection.update_one(key, [{"$set": {"list": {"$slice": ["$list", generator.randrange(40, 50)]}}}])
+                collection.update_one(
+                    key, [{"$set": {"list": {"$slice": ["$list", generator.randrange(40, 50)]}}}]
+                )
         return True
 
     # A busy machine has more elections than PyMongo's one retry covers.
@@ -95,10 +106,18 @@ class Quick(Case):
 class Faults(Case):
     def test_copies_end_equal_after_kills(self) -> None:
         database = ReplicaSet(self.stack, 3)
-        database.client.shop.orders.insert_many([all_types(), *({"_id": number} for number in range(3000))])
+        database.client.shop.orders.insert_many(
+            [all_types(), *({"_id": number} for number in range(3000))]
+        )
         source, copy = self.start_the_manuals_copy(database)
-        self.worker.create("events", database.debezium("shop") | {"topic.prefix": "d", "json.serialization.mode": "extended"})
-        handler = {"change.data.capture.handler": PACKAGE + "sink.cdc.debezium.mongodb.ChangeStreamHandler"}
+        self.worker.create(
+            "events",
+            database.debezium("shop")
+            | {"topic.prefix": "d", "json.serialization.mode": "extended"},
+        )
+        handler = {
+            "change.data.capture.handler": PACKAGE + "sink.cdc.debezium.mongodb.ChangeStreamHandler"
+        }
         self.worker.create("apply", database.sink("d.shop.orders") | WITH_SCHEMAS | handler)
         for seed in range(9):
             before = self.broker.count("shop.orders")
@@ -115,19 +134,28 @@ class Faults(Case):
         database, found = ReplicaSet(self.stack), []
         self.worker.create(
             "source",
-            database.source("d") | {"startup.mode": "latest", "exactly.once.support": "required", "poll.max.batch.size": "7"},
+            database.source("d")
+            | {
+                "startup.mode": "latest",
+                "exactly.once.support": "required",
+                "poll.max.batch.size": "7",
+            },
         )
         until("offset", lambda: self.worker.request("GET", "/connectors/source/offsets")["offsets"])
         for turn, server in enumerate((self.worker, database.members[0], self.worker)):
             before = self.broker.count("d.c")
             with database.client.start_session() as session, session.start_transaction():
-                database.client.d.c.insert_many(({"_id": 500 * turn + number} for number in range(500)), session=session)
+                database.client.d.c.insert_many(
+                    ({"_id": 500 * turn + number} for number in range(500)), session=session
+                )
             self.broker.wait_for("d.c", before + 1)
             server.restart()
         self.broker.consumer.assign([TopicPartition("d.c", 0, 0)])
 
         def has_last() -> bool:
-            found.extend(json.loads(record.key())["_id"] for record in self.broker.consumer.consume(1500, 1))
+            found.extend(
+                json.loads(record.key())["_id"] for record in self.broker.consumer.consume(1500, 1)
+            )
             return found[-1:] == [1499]
 
         until("last record", has_last)
@@ -136,7 +164,11 @@ class Faults(Case):
     def test_a_backlog_of_large_records_needs_little_memory(self) -> None:
         database, count = ReplicaSet(self.stack), 500
         self.broker.write("t", [(None, json.dumps({"text": "x" * 550_000}))] * count)
-        self.worker.create("sink", database.sink("t") | {"value.converter": JSON, "value.converter.schemas.enable": "false"})
+        self.worker.create(
+            "sink",
+            database.sink("t")
+            | {"value.converter": JSON, "value.converter.schemas.enable": "false"},
+        )
         until("documents", lambda: database.client["copy"].t.estimated_document_count() == count)
         self.assertLess(self.worker.peak_mebibytes(), 256)
 
@@ -149,7 +181,10 @@ class Faults(Case):
         write_at_random(database.client.d.c, 0)
         until(
             "equal copy",
-            lambda: list(database.client["copy"]["d.c"].find().sort("_id")) == list(database.client.d.c.find().sort("_id")),
+            lambda: (
+                list(database.client["copy"]["d.c"].find().sort("_id"))
+                == list(database.client.d.c.find().sort("_id"))
+            ),
         )
         database.client["copy"]["d.c"].drop()
         self.worker.accept_loss("sink", "was dropped or replaced")
@@ -175,14 +210,28 @@ class Faults(Case):
         self.worker.restart()
         self.worker.wait_for_status("orders", "changes of MongoDB are missing")
         self.assertEqual(copy.count_documents({}), 1)
-        until("accepted loss", lambda: self.worker.request("POST", "/connectors/orders/accept-loss"))
+        until(
+            "accepted loss", lambda: self.worker.request("POST", "/connectors/orders/accept-loss")
+        )
         self.expect_equal(source, copy)
 
     def test_an_unconfirmed_write_is_applied_once_and_only_a_bad_record_is_skipped(self) -> None:
         database = ReplicaSet(self.stack)
-        failure = {"failCommands": ["insert"], "appName": "mainstem", "writeConcernError": {"code": 91, "errmsg": "shutdown"}}
-        database.client.admin.command("configureFailPoint", "failCommand", mode={"times": 2}, data=failure)
-        self.broker.write("t", [(None, value) for value in ("{n: 0}", "{_id: 1, n: 1}", "{_id: 1, n: 2}", "no JSON", "{n: 4}")])
+        failure = {
+            "failCommands": ["insert"],
+            "appName": "mainstem",
+            "writeConcernError": {"code": 91, "errmsg": "shutdown"},
+        }
+        database.client.admin.command(
+            "configureFailPoint", "failCommand", mode={"times": 2}, data=failure
+        )
+        self.broker.write(
+            "t",
+            [
+                (None, value)
+                for value in ("{n: 0}", "{_id: 1, n: 1}", "{_id: 1, n: 2}", "no JSON", "{n: 4}")
+            ],
+        )
         queue = {
             "errors.tolerance": "all",
             "errors.deadletterqueue.topic.name": "dead",
@@ -190,51 +239,98 @@ class Faults(Case):
         }
         self.worker.create(
             "sink",
-            database.sink("t") | queue | {"writemodel.strategy": PACKAGE + "sink.writemodel.strategy.InsertOneDefaultStrategy"},
+            database.sink("t")
+            | queue
+            | {
+                "writemodel.strategy": PACKAGE + "sink.writemodel.strategy.InsertOneDefaultStrategy"
+            },
         )
-        self.assertEqual([record.value() for record in self.broker.read("dead", 2)], [b"{_id: 1, n: 2}", b"no JSON"])
-        self.assertEqual([document["n"] for document in database.client["copy"].t.find()], [0, 1, 4])
+        self.assertEqual(
+            [record.value() for record in self.broker.read("dead", 2)],
+            [b"{_id: 1, n: 2}", b"no JSON"],
+        )
+        self.assertEqual(
+            [document["n"] for document in database.client["copy"].t.find()], [0, 1, 4]
+        )
 
     def test_a_signal_starts_a_snapshot(self) -> None:
         database = ReplicaSet(self.stack)
         database.client.d.c.insert_many([{"_id": 1}, {"_id": 2}])
-        self.worker.create("events", database.debezium("d") | {"topic.prefix": "p", "signal.data.collection": "s.signals"})
+        self.worker.create(
+            "events",
+            database.debezium("d") | {"topic.prefix": "p", "signal.data.collection": "s.signals"},
+        )
         self.broker.wait_for("p.d.c", 2)
-        data = {"data-collections": ["d.c"], "additional-conditions": [{"data-collection": "d.c", "filter": "{_id: 2}"}]}
+        data = {
+            "data-collections": ["d.c"],
+            "additional-conditions": [{"data-collection": "d.c", "filter": "{_id: 2}"}],
+        }
         database.client.s.signals.insert_one({"type": "execute-snapshot", "data": data})
         database.client.d.c.insert_one({"_id": 3})
-        self.assertEqual([json.loads(record.key())["payload"]["id"] for record in self.broker.read("p.d.c", 4)], list("1223"))
+        self.assertEqual(
+            [json.loads(record.key())["payload"]["id"] for record in self.broker.read("p.d.c", 4)],
+            list("1223"),
+        )
 
     def test_logins_over_tls(self) -> None:
         folder = self.worker.folder
-        for name, more in (("ca", ""), ("server", "-addext subjectAltName=IP:127.0.0.1"), ("client", "")):
-            issuer = "" if name == "ca" else "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE"
-            command = (
-                f"openssl req -x509 -newkey rsa:2048 -nodes -subj /O={name} -keyout {name}.key -out {name}.crt {issuer} {more}"
+        for name, more in (
+            ("ca", ""),
+            ("server", "-addext subjectAltName=IP:127.0.0.1"),
+            ("client", ""),
+        ):
+            issuer = (
+                "" if name == "ca" else "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE"
             )
+            command = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /O={name} -keyout {name}.key -out {name}.crt {issuer} {more}"
             subprocess.run(command.split(), cwd=folder, check=True, capture_output=True)
-            (folder / f"{name}.pem").write_text((folder / f"{name}.crt").read_text() + (folder / f"{name}.key").read_text())
+            (folder / f"{name}.pem").write_text(
+                (folder / f"{name}.crt").read_text() + (folder / f"{name}.key").read_text()
+            )
         server = Mongod(
-            self.stack, ["--tlsMode=preferTLS", f"--tlsCertificateKeyFile={folder}/server.pem", f"--tlsCAFile={folder}/ca.crt"]
+            self.stack,
+            [
+                "--tlsMode=preferTLS",
+                f"--tlsCertificateKeyFile={folder}/server.pem",
+                f"--tlsCAFile={folder}/ca.crt",
+            ],
         )
         roles = [{"role": "readWrite", "db": "d"}]
         for user, mechanism in (("old", "SCRAM-SHA-1"), ("new", "SCRAM-SHA-256")):
-            server.client.admin.command("createUser", user, pwd="p@\u2168", roles=roles, mechanisms=[mechanism])
+            server.client.admin.command(
+                "createUser", user, pwd="p@\u2168", roles=roles, mechanisms=[mechanism]
+            )
         server.client["$external"].command("createUser", "O=client", roles=roles)
         self.broker.write("t", [(None, "{}")])
-        tls = f"{server.address}/?tlsCAFile={folder}/ca.crt&tlsCertificateKeyFile={folder}/client.pem"
+        tls = (
+            f"{server.address}/?tlsCAFile={folder}/ca.crt&tlsCertificateKeyFile={folder}/client.pem"
+        )
         sink = {"connector.class": "MongoSinkConnector", "topics": "t", "database": "d"}
         # The profile tells who has written.
         server.client.d.command("profile", 2)
         for index, uri in enumerate(
-            (f"old:p%40%E2%85%A8@{tls}", f"new:p%40%E2%85%A8@{tls}", f"{tls}&authMechanism=MONGODB-X509")
+            (
+                f"old:p%40%E2%85%A8@{tls}",
+                f"new:p%40%E2%85%A8@{tls}",
+                f"{tls}&authMechanism=MONGODB-X509",
+            )
         ):
             self.worker.create(f"sink{index}", sink | {"connection.uri": f"mongodb://{uri}"})
         users = {"old@admin", "new@admin", "O=client@$external"}
-        until("writes of all users", lambda: set(server.client.d["system.profile"].distinct("user", {"op": "update"})) == users)
-        for uri, reason in ((f"new:wrong@{tls}", "Authentication failed"), (f"{server.address}/?tls=true", "certificate")):
+        until(
+            "writes of all users",
+            lambda: (
+                set(server.client.d["system.profile"].distinct("user", {"op": "update"})) == users
+            ),
+        )
+        for uri, reason in (
+            (f"new:wrong@{tls}", "Authentication failed"),
+            (f"{server.address}/?tls=true", "certificate"),
+        ):
             settings = sink | {"name": "bad", "connection.uri": f"mongodb://{uri}"}
-            result = self.worker.request("PUT", "/connector-plugins/MongoSinkConnector/config/validate", settings)
+            result = self.worker.request(
+                "PUT", "/connector-plugins/MongoSinkConnector/config/validate", settings
+            )
             self.assertIn(reason, str([entry["value"]["errors"] for entry in result["configs"]]))
 
     def test_a_restore_is_noticed_without_any_event(self) -> None:
@@ -249,10 +345,16 @@ class Faults(Case):
         self.broker.wait_for("d.c", 1)
         for server in servers:
             self.worker.create(
-                str(server.port), database.sink("d.c") | CHANGES | {"connection.uri": f"mongodb://{server.address}"}
+                str(server.port),
+                database.sink("d.c") | CHANGES | {"connection.uri": f"mongodb://{server.address}"},
             )
             until("document", server.client["copy"]["d.c"].find_one)
-            until("commit", lambda port=server.port: self.worker.request("GET", f"/connectors/{port}/offsets")["offsets"])
+            until(
+                "commit",
+                lambda port=server.port: self.worker.request("GET", f"/connectors/{port}/offsets")[
+                    "offsets"
+                ],
+            )
             self.worker.stop(str(server.port))
         for server in servers:
             server.copy_files("backup", "data")
@@ -264,10 +366,17 @@ class Faults(Case):
         self.expect_equal(servers[0].client.d.c, servers[0].client["copy"]["d.c"])
 
     def test_a_new_topic_overwrites_no_document_of_the_old(self) -> None:
-        database, admin = (ReplicaSet(self.stack), AdminClient({"bootstrap.servers": self.broker.address}))
+        database, admin = (
+            ReplicaSet(self.stack),
+            AdminClient({"bootstrap.servers": self.broker.address}),
+        )
         self.broker.write("t", [(None, "{n: 1}")])
         self.worker.create(
-            "sink", database.sink("t") | {"document.id.strategy": PACKAGE + "sink.processor.id.strategy.KafkaMetaDataStrategy"}
+            "sink",
+            database.sink("t")
+            | {
+                "document.id.strategy": PACKAGE + "sink.processor.id.strategy.KafkaMetaDataStrategy"
+            },
         )
         until("document", database.client["copy"].t.find_one)
         admin.delete_topics(["t"])["t"].result()
@@ -285,14 +394,22 @@ class Deployments(Case):
         until(
             "secondary",
             lambda: (
-                {"secondary": True, "primary": database.primary().address}.items() <= chosen.client.admin.command("hello").items()
+                {"secondary": True, "primary": database.primary().address}.items()
+                <= chosen.client.admin.command("hello").items()
             ),
         )
-        database.uri += f"&readPreference=nearest&readPreferenceTags=port:{chosen.port}&readPreferenceTags="
+        database.uri += (
+            f"&readPreference=nearest&readPreferenceTags=port:{chosen.port}&readPreferenceTags="
+        )
         write_at_random(database.client.shop.orders, 0)
         source, copy = self.start_the_manuals_copy(database)
         self.expect_equal(source, copy)
-        until("change stream", lambda: chosen.client.admin.command("currentOp", appName="mainstem", op="getmore")["inprog"])
+        until(
+            "change stream",
+            lambda: chosen.client.admin.command("currentOp", appName="mainstem", op="getmore")[
+                "inprog"
+            ],
+        )
         # Without the others it gets no changes, and its cursor stays open.
         others = [member for member in database.members if member is not chosen]
         for member in others:
@@ -305,7 +422,10 @@ class Deployments(Case):
         self.expect_equal(source, copy)
 
     def test_a_sharded_collection_is_copied_while_a_chunk_moves(self) -> None:
-        shards = [ReplicaSet(self.stack, options=["--shardsvr", FREQUENT_NOOPS], name=name) for name in "ab"]
+        shards = [
+            ReplicaSet(self.stack, options=["--shardsvr", FREQUENT_NOOPS], name=name)
+            for name in "ab"
+        ]
         router = Router(self.stack, shards)
         router.client.admin.command("enableSharding", "shop", primaryShard="a")
         router.client.admin.command("shardCollection", "shop.orders", key={"_id": 1})
@@ -331,7 +451,9 @@ class Deployments(Case):
         database.client.shop.orders.insert_one({})
         server.command.remove("--transitionToAuth")
         server.copy_files("data", "backup")
-        database.client = self.stack.enter_context(MongoClient(database.uri, username="root", password="root"))
+        database.client = self.stack.enter_context(
+            MongoClient(database.uri, username="root", password="root")
+        )
         database.uri = database.uri.replace("//", "//user:hunter2@") + "&compressors=zstd"
         database.client.admin.command("ping")
         source, copy = self.start_the_manuals_copy(database)
@@ -342,11 +464,19 @@ class Deployments(Case):
             self.expect_equal(source, copy)
         self.assertNotIn("hunter2", str(self.worker.request("GET", "/connectors/orders/offsets")))
         path = "/connectors/archive/offsets"
-        until("commit", lambda: f"'kafka_offset': {self.broker.count('shop.orders')}" in str(self.worker.request("GET", path)))
+        until(
+            "commit",
+            lambda: (
+                f"'kafka_offset': {self.broker.count('shop.orders')}"
+                in str(self.worker.request("GET", path))
+            ),
+        )
         server.copy_files("backup", "data")
         self.worker.accept_loss("archive", "was dropped or replaced")
         self.worker.accept_loss("orders", "a restored or another deployment")
         # The first client takes a primary of an earlier term for a stale one.
-        client = self.stack.enter_context(MongoClient(server.address, username="root", password="root"))
+        client = self.stack.enter_context(
+            MongoClient(server.address, username="root", password="root")
+        )
         write_at_random(client.shop.orders, 2)
         self.expect_equal(client.shop.orders, client.archive.orders)

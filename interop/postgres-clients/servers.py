@@ -25,7 +25,9 @@ MAINSTEM = os.environ["MAINSTEM"]
 PACKAGES = Path(os.environ["PACKAGES"])
 POSTGRES = Path("/usr/lib/postgresql/15/bin")
 TIMEOUT = 120
-os.environ.update(TZ="UTC", PGCLIENTENCODING="UTF8", PGGSSENCMODE="disable", XDG_CONFIG_HOME="/nonexistent")
+os.environ.update(
+    TZ="UTC", PGCLIENTENCODING="UTF8", PGGSSENCMODE="disable", XDG_CONFIG_HOME="/nonexistent"
+)
 
 # The name of each column, and its type in both dialects.
 KINDS = [
@@ -44,14 +46,60 @@ KINDS = [
     ("address", "STRUCT<city STRING, zip INT>", "jsonb"),
 ]
 ROWS = [
-    (1, True, 2**63 - 1, 0.1, "12345.678", 'é\t"a",\\\n', "AP8=", "2026-02-28", "23:59:59.999", "2026-01-31T10:00:00.123",
-     [1, None, -3], ["a b", "", "NULL", None], {"city": "Bern", "zip": 3000}),
-    (2, False, -1, -1e300, "-0.00001", "", "", "1969-12-31", "00:00:00", "1969-12-31T23:59:59.999", [], [], {"city": None, "zip": 0}),
+    (
+        1,
+        True,
+        2**63 - 1,
+        0.1,
+        "12345.678",
+        'é\t"a",\\\n',
+        "AP8=",
+        "2026-02-28",
+        "23:59:59.999",
+        "2026-01-31T10:00:00.123",
+        [1, None, -3],
+        ["a b", "", "NULL", None],
+        {"city": "Bern", "zip": 3000},
+    ),
+    (
+        2,
+        False,
+        -1,
+        -1e300,
+        "-0.00001",
+        "",
+        "",
+        "1969-12-31",
+        "00:00:00",
+        "1969-12-31T23:59:59.999",
+        [],
+        [],
+        {"city": None, "zip": 0},
+    ),
     (3, *[None] * 12),
-    (4, True, 0, 0.0, "100000000", "\\.", "XA==", "2000-01-01", "12:00:00", "2000-01-01T00:00:00", [0], ["{"], None),
+    (
+        4,
+        True,
+        0,
+        0.0,
+        "100000000",
+        "\\.",
+        "XA==",
+        "2000-01-01",
+        "12:00:00",
+        "2000-01-01T00:00:00",
+        [0],
+        ["{"],
+        None,
+    ),
 ]
 ORDERS = [
-    {"id": n, "country": ["CH", "FR", "PT"][n % 3], "price": n * 7 % 31, "placed": f"2026-01-{1 + n % 9:02}T{n % 24:02}:00:00"}
+    {
+        "id": n,
+        "country": ["CH", "FR", "PT"][n % 3],
+        "price": n * 7 % 31,
+        "placed": f"2026-01-{1 + n % 9:02}T{n % 24:02}:00:00",
+    }
     for n in range(100)
 ]
 
@@ -87,13 +135,28 @@ class Server:
             return cursor.fetchall() if cursor.description else []
 
     def psql(self, *commands: str) -> str:
-        return run(POSTGRES / "psql", "-X", "-v", "ON_ERROR_STOP=1", self.url, *(f"--command={it}" for it in commands))
+        return run(
+            POSTGRES / "psql",
+            "-X",
+            "-v",
+            "ON_ERROR_STOP=1",
+            self.url,
+            *(f"--command={it}" for it in commands),
+        )
 
 
 class Dev(Server):
     def __init__(self, *settings: str) -> None:
         overrides = (f"--override={it}" for it in settings)
-        self.process = start(MAINSTEM, "dev", "--ephemeral", "--json", "--free-ports", *overrides, stdout=subprocess.PIPE)
+        self.process = start(
+            MAINSTEM,
+            "dev",
+            "--ephemeral",
+            "--json",
+            "--free-ports",
+            *overrides,
+            stdout=subprocess.PIPE,
+        )
         self.addresses = json.loads(self.process.stdout.readline())
         super().__init__(int(psycopg.conninfo.conninfo_to_dict(self.addresses["postgres"])["port"]))
 
@@ -103,8 +166,12 @@ class Dev(Server):
     def produce(self, topic: str, lines: Iterable[str], *options: str) -> None:
         self.command("produce", topic, *options, stdin="\n".join(lines) + "\n")
 
-    def create(self, kind: str, name: str, columns: str, partitions: int = 3, more: str = "") -> None:
-        self.query(f"CREATE {kind} {name} ({columns}) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS={partitions}{more})")
+    def create(
+        self, kind: str, name: str, columns: str, partitions: int = 3, more: str = ""
+    ) -> None:
+        self.query(
+            f"CREATE {kind} {name} ({columns}) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS={partitions}{more})"
+        )
 
     def is_healthy(self) -> bool:
         try:
@@ -122,8 +189,30 @@ def start_postgres() -> Server:
     if os.geteuid() == 0:
         shutil.chown(data, "postgres")
         options["user"] = "postgres"
-    run(POSTGRES / "initdb", "--no-sync", "--locale=C", "--encoding=UTF8", "--auth=trust", "--username=ada", data, **options)
-    start(POSTGRES / "postgres", "-D", data, "-k", data, "-h", "127.0.0.1", "-p", server.port, "-F", stderr=subprocess.DEVNULL, **options)
+    run(
+        POSTGRES / "initdb",
+        "--no-sync",
+        "--locale=C",
+        "--encoding=UTF8",
+        "--auth=trust",
+        "--username=ada",
+        data,
+        **options,
+    )
+    start(
+        POSTGRES / "postgres",
+        "-D",
+        data,
+        "-k",
+        data,
+        "-h",
+        "127.0.0.1",
+        "-p",
+        server.port,
+        "-F",
+        stderr=subprocess.DEVNULL,
+        **options,
+    )
     until(lambda: psycopg.pq.PGconn.ping(server.url.encode()) == psycopg.pq.Ping.OK)
     return server
 
@@ -139,7 +228,10 @@ def pair() -> tuple[Dev, Server]:
     theirs.query(f"CREATE TABLE kinds ({', '.join(f'{name} {kind}' for name, _, kind in KINDS)})")
     theirs.query("CREATE TABLE orders (id int, country text, price int, placed timestamptz)")
     for kind, name, content in [("Table", "kinds", rows), ("Stream", "orders", ORDERS)]:
-        theirs.query(f"INSERT INTO {name} SELECT * FROM json_populate_recordset(NULL::{name}, %s)", [json.dumps(content)])
+        theirs.query(
+            f"INSERT INTO {name} SELECT * FROM json_populate_recordset(NULL::{name}, %s)",
+            [json.dumps(content)],
+        )
         theirs.query(f"COMMENT ON TABLE {name} IS '{kind} of the topic {name}'")
     theirs.query("UPDATE kinds SET raw = decode(encode(raw, 'escape'), 'base64')")
     return ours, theirs

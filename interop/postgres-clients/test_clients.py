@@ -16,8 +16,23 @@ from servers import HERE, PACKAGES, Case, Server, folder
 from suitekit.processes import run
 
 PARAMETERS = [
-    True, -2, 2**20, 2**40, 10**30, 0.1, float("-inf"), "é'", b"\0\xff", date(1, 1, 1), time(1, 2, 3, 4), UUID(int=255),
-    datetime(1969, 12, 31, 23, 59, 59, 999999, UTC), timedelta(-1, 2, 3), Jsonb({"a": [1.5]}), [1, None], [Decimal("1.5")],
+    True,
+    -2,
+    2**20,
+    2**40,
+    10**30,
+    0.1,
+    float("-inf"),
+    "é'",
+    b"\0\xff",
+    date(1, 1, 1),
+    time(1, 2, 3, 4),
+    UUID(int=255),
+    datetime(1969, 12, 31, 23, 59, 59, 999999, UTC),
+    timedelta(-1, 2, 3),
+    Jsonb({"a": [1.5]}),
+    [1, None],
+    [Decimal("1.5")],
     *map(Decimal, ["0", "0.000", "-0.00001", "10000", "1e20", "99990000.00009999", "1234.5"]),
 ]
 
@@ -52,13 +67,18 @@ def with_psycopg(server: Server, is_binary: bool) -> list[str]:
             seen += [cursor.execute(f"SELECT {mark}", [value]).fetchone() for value in PARAMETERS]
         for microseconds in [122999, 123000, 123001]:
             moment = datetime(2026, 1, 31, 10, 0, 0, microseconds, UTC)
-            seen.append(cursor.execute(f"SELECT id FROM kinds WHERE moment >= {mark}", [moment]).fetchall())
+            seen.append(
+                cursor.execute(f"SELECT id FROM kinds WHERE moment >= {mark}", [moment]).fetchall()
+            )
         with connection.transaction(), connection.cursor("pages", binary=is_binary) as pages:
             pages.execute("SELECT * FROM orders WHERE id < %s ORDER BY id", [20])
             pages.scroll(3)
             seen += [pages.fetchmany(2), list(pages)]
         with connection.pipeline():
-            cursors = [connection.execute("SELECT label FROM kinds WHERE id = %s", [key]) for key in range(5)]
+            cursors = [
+                connection.execute("SELECT label FROM kinds WHERE id = %s", [key])
+                for key in range(5)
+            ]
         return [repr(it) for it in seen + [it.fetchall() for it in cursors]]
 
 
@@ -66,20 +86,41 @@ async def with_asyncpg(server: Server) -> list[str]:
     seen = []
     async with asyncpg.create_pool(server.url, min_size=1) as pool:
         for _ in range(10):
-            seen += await pool.fetch("SELECT * FROM kinds WHERE id = ANY($1) ORDER BY id", [1, 2, 3, 4])
+            seen += await pool.fetch(
+                "SELECT * FROM kinds WHERE id = ANY($1) ORDER BY id", [1, 2, 3, 4]
+            )
         async with pool.acquire() as connection, connection.transaction():
-            seen += [row async for row in connection.cursor("SELECT * FROM orders ORDER BY id", prefetch=7)]
+            seen += [
+                row
+                async for row in connection.cursor("SELECT * FROM orders ORDER BY id", prefetch=7)
+            ]
     return list(map(repr, seen))
 
 
 def with_sqlalchemy(server: Server, driver: str) -> list[str]:
     engine = sqlalchemy.create_engine(server.url.replace("postgresql", f"postgresql+{driver}"))
     inspector = sqlalchemy.inspect(engine)
-    seen = [inspector.get_schema_names(), sorted(inspector.get_table_names()), inspector.get_view_names(), inspector.has_table("none")]
-    seen += [*inspector.get_columns("kinds"), inspector.get_pk_constraint("kinds"), inspector.get_table_comment("kinds")]
+    seen = [
+        inspector.get_schema_names(),
+        sorted(inspector.get_table_names()),
+        inspector.get_view_names(),
+        inspector.has_table("none"),
+    ]
+    seen += [
+        *inspector.get_columns("kinds"),
+        inspector.get_pk_constraint("kinds"),
+        inspector.get_table_comment("kinds"),
+    ]
     orders = sqlalchemy.Table("orders", sqlalchemy.MetaData(), autoload_with=engine).c
-    totals = sqlalchemy.select(orders.country, sqlalchemy.func.avg(orders.price)).group_by(orders.country).order_by(orders.country)
-    for frame in [pd.read_sql_table("kinds", engine).sort_values("id"), pd.read_sql(totals.limit(2), engine)]:
+    totals = (
+        sqlalchemy.select(orders.country, sqlalchemy.func.avg(orders.price))
+        .group_by(orders.country)
+        .order_by(orders.country)
+    )
+    for frame in [
+        pd.read_sql_table("kinds", engine).sort_values("id"),
+        pd.read_sql(totals.limit(2), engine),
+    ]:
         seen += [frame.dtypes, frame.to_dict("records")]
     engine.dispose()
     return list(map(repr, seen))
@@ -87,21 +128,52 @@ def with_sqlalchemy(server: Server, driver: str) -> list[str]:
 
 def with_django(server: Server) -> str:
     project = folder()
-    database = {"ENGINE": "django.db.backends.postgresql", "HOST": "127.0.0.1", "PORT": server.port, "USER": "ada", "NAME": "postgres"}
+    database = {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": "127.0.0.1",
+        "PORT": server.port,
+        "USER": "ada",
+        "NAME": "postgres",
+    }
     (project / "settings.py").write_text(f"DATABASES = {{'default': {database}}}")
-    return run(sys.executable, "-m", "django", "inspectdb", "--settings=settings", "kinds", cwd=project)
+    return run(
+        sys.executable, "-m", "django", "inspectdb", "--settings=settings", "kinds", cwd=project
+    )
 
 
 def with_jdbc(server: Server) -> str:
     url = f"jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=ada"
-    return run("java", "-XX:TieredStopAtLevel=1", "-cp", PACKAGES / "libs/*", HERE / "Jdbc.java", url)
+    return run(
+        "java", "-XX:TieredStopAtLevel=1", "-cp", PACKAGES / "libs/*", HERE / "Jdbc.java", url
+    )
 
 
 class Clients(Case):
     def test_psql(self) -> None:
-        for command in ["dt", "d", "d kinds", "d+ kinds", "d kinds_pkey", "di", "dv", "dm", "ds", "df", "dT", "dD", "dp", "dn pg_cat*", "l postgres"]:
+        for command in [
+            "dt",
+            "d",
+            "d kinds",
+            "d+ kinds",
+            "d kinds_pkey",
+            "di",
+            "dv",
+            "dm",
+            "ds",
+            "df",
+            "dT",
+            "dD",
+            "dp",
+            "dn pg_cat*",
+            "l postgres",
+        ]:
             self.same(Server.psql, f"\\{command}", "SELECT 1")
-        self.same(Server.psql, "\\set FETCH_COUNT 3", "TABLE kinds ORDER BY id", "\\copy (TABLE kinds ORDER BY id) TO STDOUT CSV HEADER")
+        self.same(
+            Server.psql,
+            "\\set FETCH_COUNT 3",
+            "TABLE kinds ORDER BY id",
+            "\\copy (TABLE kinds ORDER BY id) TO STDOUT CSV HEADER",
+        )
 
     def test_psycopg(self) -> None:
         for is_binary in [False, True]:
@@ -121,7 +193,14 @@ class Clients(Case):
         self.same(with_jdbc)
 
     def test_node(self) -> None:
-        self.same(lambda server: run("node", HERE / "node.js", server.url, env=os.environ | {"NODE_PATH": PACKAGES / "node_modules"}))
+        self.same(
+            lambda server: run(
+                "node",
+                HERE / "node.js",
+                server.url,
+                env=os.environ | {"NODE_PATH": PACKAGES / "node_modules"},
+            )
+        )
 
     def test_catalog_queries(self) -> None:
         for query in CATALOG_QUERIES:

@@ -41,12 +41,26 @@ def connections() -> list[psycopg.Connection]:
     postgres.query("CREATE DATABASE judge TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
     ours, theirs = dev.connect(), postgres.connect(dbname="judge", options="-c jit=off")
     for name, (kind, count) in relational.TABLES.items():
-        rows, key = relational.rows(name, count), "id INT PRIMARY KEY" if kind == "TABLE" else "id INT"
-        dev.create(kind, name, ", ".join([key, *(f"`{it.name.upper()}` {it.stream_type}" for it in relational.COLUMNS)]))
+        rows, key = (
+            relational.rows(name, count),
+            "id INT PRIMARY KEY" if kind == "TABLE" else "id INT",
+        )
+        dev.create(
+            kind,
+            name,
+            ", ".join(
+                [key, *(f"`{it.name.upper()}` {it.stream_type}" for it in relational.COLUMNS)]
+            ),
+        )
         if rows:
             dev.produce(name, (f"{row['id']}|{json.dumps(row)}" for row in rows), "-K", "|")
-        theirs.execute(f"CREATE TABLE {name} ({key}, {', '.join(f'{it.name} {it.type}' for it in relational.COLUMNS)})")
-        theirs.execute(f"INSERT INTO {name} SELECT * FROM jsonb_populate_recordset(NULL::{name}, %s)", [json.dumps(rows)])
+        theirs.execute(
+            f"CREATE TABLE {name} ({key}, {', '.join(f'{it.name} {it.type}' for it in relational.COLUMNS)})"
+        )
+        theirs.execute(
+            f"INSERT INTO {name} SELECT * FROM jsonb_populate_recordset(NULL::{name}, %s)",
+            [json.dumps(rows)],
+        )
     return [ours, theirs]
 
 
@@ -70,11 +84,19 @@ def describe(own: Outcome, other: Outcome) -> str:
         return f"{own.code} {own.message} at {own.position}"
     if own.columns != other.columns and not other.code:
         return str(own.columns)
-    return f"{len(own.rows)} rows: {[row for row in own.rows if row not in other.rows] or own.rows}"[:300]
+    return (
+        f"{len(own.rows)} rows: {[row for row in own.rows if row not in other.rows] or own.rows}"[
+            :300
+        ]
+    )
 
 
 def lines(name: str) -> list[str]:
-    return [line for line in (HERE / "queries" / name).read_text().splitlines() if line and not line.startswith("--")]
+    return [
+        line
+        for line in (HERE / "queries" / name).read_text().splitlines()
+        if line and not line.startswith("--")
+    ]
 
 
 class Queries(unittest.TestCase):
@@ -88,13 +110,20 @@ class Queries(unittest.TestCase):
             ours, theirs = (outcome(connection, query) for connection in connections())
             if ours == theirs and (not with_positions or ours.position == theirs.position):
                 counts["errors" if ours.code else "with rows" if ours.rows else "empty"] += 1
-            elif ours.code == NOT_SUPPORTED and any(part in ours.message.decode() for part in scalar.KNOWN_REFUSALS):
+            elif ours.code == NOT_SUPPORTED and any(
+                part in ours.message.decode() for part in scalar.KNOWN_REFUSALS
+            ):
                 counts["refused"] += 1
             else:
-                differences.append(f"{query} -- {zone}\n  ours:   {describe(ours, theirs)}\n  theirs: {describe(theirs, ours)}")
+                differences.append(
+                    f"{query} -- {zone}\n  ours:   {describe(ours, theirs)}\n  theirs: {describe(theirs, ours)}"
+                )
         print(f"{self.id()}: {dict(counts)}")
         if differences:
-            self.fail(f"{len(differences)} differences:\n" + "\n".join(sorted(differences, key=len)[:1000]))
+            self.fail(
+                f"{len(differences)} differences:\n"
+                + "\n".join(sorted(differences, key=len)[:1000])
+            )
         return counts
 
     def compare_random(self, make: Callable[[random.Random], str], count: int) -> None:

@@ -20,9 +20,26 @@ class Security(Case):
     def setUpClass(cls) -> None:
         cls.home, cls.server, kafka = folder(), Server(free_port()), free_port()
         home = cls.home
-        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=sql", "-addext", "subjectAltName=IP:127.0.0.1",
-            "-keyout", "key.pem", "-out", "ca.pem", cwd=home)
-        (home / "both.pem").write_text((home / "ca.pem").read_text() + (home / "key.pem").read_text())
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-nodes",
+            "-subj",
+            "/CN=sql",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+            "-keyout",
+            "key.pem",
+            "-out",
+            "ca.pem",
+            cwd=home,
+        )
+        (home / "both.pem").write_text(
+            (home / "ca.pem").read_text() + (home / "key.pem").read_text()
+        )
         (home / "broker").write_text(f"""
             listeners=SASL_PLAINTEXT://127.0.0.1:{kafka}
             log.dirs={home}/data
@@ -41,50 +58,131 @@ class Security(Case):
             mainstem.http.authentication=cluster
             ssl.keystore.location={home}/both.pem
             state.dir={home}/state""")
-        cls.acls = [MAINSTEM, "kafka-acls", "--bootstrap-server", f"127.0.0.1:{kafka}", "--command-config", home / "client", "--force"]
+        cls.acls = [
+            MAINSTEM,
+            "kafka-acls",
+            "--bootstrap-server",
+            f"127.0.0.1:{kafka}",
+            "--command-config",
+            home / "client",
+            "--force",
+        ]
         with (home / "log").open("w") as log:
-            for role, file, port in [(["server"], "broker", kafka), (["sql", "server"], "sql", cls.server.port)]:
+            for role, file, port in [
+                (["server"], "broker", kafka),
+                (["sql", "server"], "sql", cls.server.port),
+            ]:
                 start(MAINSTEM, *role, home / file, stdout=log, stderr=log)
                 until(lambda port=port: is_listening(port))
 
-    def connect(self, user: str, password: str = "secret", mode: str = "verify-full") -> psycopg.Connection:
-        return self.enterContext(self.server.connect(user=user, password=password, sslmode=mode, sslrootcert=self.home / "ca.pem"))
+    def connect(
+        self, user: str, password: str = "secret", mode: str = "verify-full"
+    ) -> psycopg.Connection:
+        return self.enterContext(
+            self.server.connect(
+                user=user, password=password, sslmode=mode, sslrootcert=self.home / "ca.pem"
+            )
+        )
 
     def audited(self, *parts: str) -> None:
-        until(lambda: any(all(part in line for part in ["PostgreSQL", *parts]) for line in (self.home / "log").read_text().splitlines()))
+        until(
+            lambda: any(
+                all(part in line for part in ["PostgreSQL", *parts])
+                for line in (self.home / "log").read_text().splitlines()
+            )
+        )
 
     def test_a_login_needs_tls_and_the_password(self) -> None:
-        self.assertRaisesRegex(psycopg.OperationalError, "needs TLS", self.connect, "ada", mode="disable")
+        self.assertRaisesRegex(
+            psycopg.OperationalError, "needs TLS", self.connect, "ada", mode="disable"
+        )
         self.assertRaisesRegex(psycopg.OperationalError, "are wrong", self.connect, "ada", "guess")
         self.audited("User:ada", "wrong credentials")
         self.assertEqual(self.connect("ada").execute("SELECT current_user").fetchall(), [("ada",)])
 
     def test_tls_can_begin_with_the_first_byte(self) -> None:
-        with self.server.connect(password="secret", sslmode="verify-full", sslrootcert=self.home / "ca.pem", sslnegotiation="direct") as direct:
+        with self.server.connect(
+            password="secret",
+            sslmode="verify-full",
+            sslrootcert=self.home / "ca.pem",
+            sslnegotiation="direct",
+        ) as direct:
             self.assertEqual(direct.execute("SELECT current_user").fetchall(), [("ada",)])
 
     def test_only_an_administrator_sees_and_ends_the_sessions_of_others(self) -> None:
         admin, ada, second = map(self.connect, ["admin", "ada", "ada"])
         users = "SELECT DISTINCT usename FROM pg_stat_activity ORDER BY 1"
-        self.assertEqual([it.execute(users).fetchall() for it in [admin, ada]], [[("ada",), ("admin",)], [("ada",)]])
+        self.assertEqual(
+            [it.execute(users).fetchall() for it in [admin, ada]],
+            [[("ada",), ("admin",)], [("ada",)]],
+        )
         second.execute("DEFINE word = 'secret'")
-        self.assertEqual(ada.execute(f"SELECT query FROM pg_stat_activity WHERE pid = {second.info.backend_pid}").fetchall(), [("DEFINE word = ?",)])
-        self.fails("42501", "Alter on the cluster", ada.execute, f"SELECT pg_terminate_backend({admin.info.backend_pid})")
+        self.assertEqual(
+            ada.execute(
+                f"SELECT query FROM pg_stat_activity WHERE pid = {second.info.backend_pid}"
+            ).fetchall(),
+            [("DEFINE word = ?",)],
+        )
+        self.fails(
+            "42501",
+            "Alter on the cluster",
+            ada.execute,
+            f"SELECT pg_terminate_backend({admin.info.backend_pid})",
+        )
         for caller, ended in [(ada, second), (admin, ada)]:
-            self.assertEqual(caller.execute(f"SELECT pg_terminate_backend({ended.info.backend_pid})").fetchall(), [(True,)])
+            self.assertEqual(
+                caller.execute(f"SELECT pg_terminate_backend({ended.info.backend_pid})").fetchall(),
+                [(True,)],
+            )
             self.assertRaises(psycopg.OperationalError, ended.execute, "SELECT 1")
         self.audited("User:admin", "Terminate the session", "User:ada")
 
     def test_a_certificate_is_a_login(self) -> None:
         home, server = self.home, Server(free_port())
-        settings = ["listeners=https://127.0.0.1:0", f"mainstem.postgres.listeners=127.0.0.1:{server.port}", "ksql.service.id=certified",
-                    f"state.dir={home}/certified", "mainstem.http.authentication=certificate", "ssl.client.authentication=REQUIRED",
-                    f"ssl.truststore.location={home}/ca.pem"]
-        start(MAINSTEM, "sql", "server", home / "sql", *(f"--override={it}" for it in settings), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        run("openssl", "req", "-CA", "ca.pem", "-CAkey", "key.pem", "-key", "key.pem", "-new", "-subj", "/CN=grace",
-            "-addext", "basicConstraints=CA:FALSE", "-out", "grace.pem", cwd=home)
+        settings = [
+            "listeners=https://127.0.0.1:0",
+            f"mainstem.postgres.listeners=127.0.0.1:{server.port}",
+            "ksql.service.id=certified",
+            f"state.dir={home}/certified",
+            "mainstem.http.authentication=certificate",
+            "ssl.client.authentication=REQUIRED",
+            f"ssl.truststore.location={home}/ca.pem",
+        ]
+        start(
+            MAINSTEM,
+            "sql",
+            "server",
+            home / "sql",
+            *(f"--override={it}" for it in settings),
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
+        run(
+            "openssl",
+            "req",
+            "-CA",
+            "ca.pem",
+            "-CAkey",
+            "key.pem",
+            "-key",
+            "key.pem",
+            "-new",
+            "-subj",
+            "/CN=grace",
+            "-addext",
+            "basicConstraints=CA:FALSE",
+            "-out",
+            "grace.pem",
+            cwd=home,
+        )
         until(lambda: is_listening(server.port))
-        with server.connect(user="admin", sslmode="verify-full", sslrootcert=home / "ca.pem", sslcert=home / "grace.pem", sslkey=home / "key.pem") as grace:
+        with server.connect(
+            user="admin",
+            sslmode="verify-full",
+            sslrootcert=home / "ca.pem",
+            sslcert=home / "grace.pem",
+            sslkey=home / "key.pem",
+        ) as grace:
             self.assertEqual(grace.execute("SELECT current_user").fetchall(), [("CN=grace",)])
             self.fails("42501", "needs the right", grace.execute, "CREATE TYPE amount AS INT")
 
@@ -92,38 +190,70 @@ class Security(Case):
         with socket.create_connection(("127.0.0.1", self.server.port), TIMEOUT) as plain:
             plain.sendall(message("", struct.pack("!hh", 1234, 5679)) + startup(2))
             self.assertEqual(plain.recv(100), b"S")
-            with ssl.create_default_context(cafile=self.home / "ca.pem").wrap_socket(plain, server_hostname="127.0.0.1") as secure:
+            with ssl.create_default_context(cafile=self.home / "ca.pem").wrap_socket(
+                plain, server_hostname="127.0.0.1"
+            ) as secure:
                 secure.sendall(startup())
                 self.assertEqual(secure.recv(100), message("R", struct.pack("!i", 3)))
 
     def test_passwords_cross_no_network_in_plain_text(self) -> None:
-        settings = ["listeners=http://127.0.0.1:0", "mainstem.postgres.listeners=:0", "mainstem.http.authentication=cluster"]
-        command = [MAINSTEM, "sql", "server", self.home / "client", *(f"--override={it}" for it in settings)]
+        settings = [
+            "listeners=http://127.0.0.1:0",
+            "mainstem.postgres.listeners=:0",
+            "mainstem.http.authentication=cluster",
+        ]
+        command = [
+            MAINSTEM,
+            "sql",
+            "server",
+            self.home / "client",
+            *(f"--override={it}" for it in settings),
+        ]
         done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("plain text", done.stderr)
 
     def test_acls_decide_now_and_later(self) -> None:
         def change(verb: str, operation: str, topic: str) -> None:
-            run(*self.acls, verb, "--allow-principal", "User:ada", "--operation", operation, "--topic", topic)
+            run(
+                *self.acls,
+                verb,
+                "--allow-principal",
+                "User:ada",
+                "--operation",
+                operation,
+                "--topic",
+                topic,
+            )
 
         change("--add", "Read", "shop")
         change("--add", "Describe", "wages")
         admin, ada = self.connect("admin").execute, self.connect("ada").execute
         for name in ["shop", "wages", "hidden", "plain"]:
-            admin(f"CREATE STREAM {name} (n INT) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS=1); INSERT INTO {name} VALUES (7)")
+            admin(
+                f"CREATE STREAM {name} (n INT) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS=1); INSERT INTO {name} VALUES (7)"
+            )
         admin("DROP STREAM plain")
         self.audited("User:admin", "INSERT INTO shop VALUES (?)")
         visible = "SELECT tablename, has_table_privilege(tablename, 'select') FROM pg_tables WHERE schemaname = 'public' ORDER BY 1"
         self.assertEqual(ada(visible).fetchall(), [("shop", True), ("wages", False)])
-        self.assertEqual([ada("TABLE shop").fetchall(), admin("SELECT n FROM plain").fetchall()], [[(7,)]] * 2)
+        self.assertEqual(
+            [ada("TABLE shop").fetchall(), admin("SELECT n FROM plain").fetchall()], [[(7,)]] * 2
+        )
         for text in ["TABLE hidden", "TABLE plain", "SELECT 'hidden'::regclass"]:
             self.fails("42P01", "does not exist", ada, text)
-        for text in ["SELECT (TABLE wages) FROM shop", "COPY wages TO STDOUT", "SELECT * FROM wages EMIT CHANGES", "INSERT INTO shop VALUES (1)"]:
+        for text in [
+            "SELECT (TABLE wages) FROM shop",
+            "COPY wages TO STDOUT",
+            "SELECT * FROM wages EMIT CHANGES",
+            "INSERT INTO shop VALUES (1)",
+        ]:
             self.fails("42501", "needs the right", ada, text)
         self.audited("User:ada", "Read on the topic `wages`")
         for source in ["hidden", "shop s JOIN hidden h WITHIN 1 HOUR ON s.n = h.n"]:
-            self.fails("42501", "needs the right", ada, f"CREATE VIEW guess AS SELECT nn FROM {source}")
+            self.fails(
+                "42501", "needs the right", ada, f"CREATE VIEW guess AS SELECT nn FROM {source}"
+            )
         ada("DECLARE pull CURSOR WITH HOLD FOR SELECT pg_sleep(100) FROM shop")
         ada("DECLARE push CURSOR WITH HOLD FOR SELECT * FROM shop EMIT CHANGES")
         change("--remove", "Read", "shop")

@@ -11,8 +11,12 @@ from suitekit.processes import start
 KEYS = 1200
 QUERIES = {
     "SELECT count(*), count(DISTINCT id), sum(n) FROM totals": [(KEYS, KEYS, KEYS * (KEYS - 1))],
-    "SELECT n FROM totals WHERE id IN (0, 1, 2, 3, 4, 5, 6, 7, -1) ORDER BY id": [(2 * n,) for n in range(8)],
-    "SELECT count(*) FROM counts c JOIN totals t USING (id) JOIN latest l USING (id) WHERE c.n > 0 AND t.n = c.n + l.n": [(2 * KEYS - 2,)],
+    "SELECT n FROM totals WHERE id IN (0, 1, 2, 3, 4, 5, 6, 7, -1) ORDER BY id": [
+        (2 * n,) for n in range(8)
+    ],
+    "SELECT count(*) FROM counts c JOIN totals t USING (id) JOIN latest l USING (id) WHERE c.n > 0 AND t.n = c.n + l.n": [
+        (2 * KEYS - 2,)
+    ],
     "SELECT count(*) FROM large": [(KEYS - 50,)],
 }
 
@@ -28,7 +32,9 @@ class SqlServer(Server):
             mainstem.postgres.listeners=127.0.0.1:{self.port}
             state.dir={home}/state""")
         with (home / "log").open("w") as log:
-            self.process = start(MAINSTEM, "sql", "server", home / "settings", stdout=log, stderr=log)
+            self.process = start(
+                MAINSTEM, "sql", "server", home / "settings", stdout=log, stderr=log
+            )
         until(lambda: is_listening(self.port))
 
     def has_read_rows(self) -> bool:
@@ -38,7 +44,11 @@ class SqlServer(Server):
         """Returns None while a table is not known or cannot be read."""
         try:
             return {query: self.query(query) for query in QUERIES}
-        except (psycopg.errors.UndefinedTable, psycopg.errors.CannotConnectNow, psycopg.errors.SystemError):
+        except (
+            psycopg.errors.UndefinedTable,
+            psycopg.errors.CannotConnectNow,
+            psycopg.errors.SystemError,
+        ):
             return None
 
 
@@ -61,7 +71,9 @@ class Servers(Case):
         until(lambda: all(server.results() == QUERIES for server in servers))
         catalog = "SELECT oid, relname FROM pg_class WHERE relname IN ('counts', 'latest', 'totals', 'large') ORDER BY 1"
         self.assertEqual(first.query(catalog), second.query(catalog))
-        first.query("CREATE TABLE notes (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='noted', FORMAT='JSON', PARTITIONS=1)")
+        first.query(
+            "CREATE TABLE notes (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='noted', FORMAT='JSON', PARTITIONS=1)"
+        )
         until(lambda: second.query("SELECT 1 FROM pg_class WHERE relname = 'notes'"))
         for n in range(5):
             first.query(f"INSERT INTO notes VALUES (1, {n})")

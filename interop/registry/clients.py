@@ -71,7 +71,9 @@ def record(name: str, fields: list[Any]) -> str:
 def order_class() -> Any:
     """Return a Protobuf message whose file imports another one."""
     pool, field = descriptor_pool.DescriptorPool(), descriptor_pb2.FieldDescriptorProto
-    price = descriptor_pb2.FileDescriptorProto(name="shop/price.proto", package="shop", syntax="proto3")
+    price = descriptor_pb2.FileDescriptorProto(
+        name="shop/price.proto", package="shop", syntax="proto3"
+    )
     price.message_type.add(name="Price").field.add(name="cents", number=1, type=field.TYPE_INT32)
     order = descriptor_pb2.FileDescriptorProto(name="order.proto", package="shop", syntax="proto3")
     order.dependency.append(price.name)
@@ -97,13 +99,17 @@ def produce(brokers: str, topic: str, serializer: Callable[..., bytes], value: o
 
 def consume(brokers: str, topic: str, deserializer: Callable[..., Any]) -> Any:
     """Read the first record."""
-    consumer = Consumer({"bootstrap.servers": brokers, "group.id": "none", "enable.auto.commit": False})
+    consumer = Consumer(
+        {"bootstrap.servers": brokers, "group.id": "none", "enable.auto.commit": False}
+    )
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     message = consumer.poll(TIMEOUT_S)
     consumer.close()
     if message is None or message.error():
         sys.exit(f"{topic} has no record")
-    return deserializer(message.value(), SerializationContext(topic, MessageField.VALUE, message.headers()))
+    return deserializer(
+        message.value(), SerializationContext(topic, MessageField.VALUE, message.headers())
+    )
 
 
 def formats(url: str, conf: dict[str, Any]) -> dict[str, tuple[Any, Any, Any]]:
@@ -135,7 +141,11 @@ def serializers(brokers: str, url: str) -> None:
         ("plain", url, {}),
         ("plain", url, {"auto.register.schemas": False}),
         ("plain", url, {"auto.register.schemas": False, "use.latest.version": True}),
-        ("header", url, {"schema.id.serializer": header_schema_id_serializer, "normalize.schemas": True}),
+        (
+            "header",
+            url,
+            {"schema.id.serializer": header_schema_id_serializer, "normalize.schemas": True},
+        ),
         ("context", f"{url}/contexts/.eu", {}),
     ]:
         for name, (serializer, deserializer, value) in formats(base, conf).items():
@@ -155,19 +165,27 @@ def client(url: str) -> None:
     first, second = (Schema(record("Order", ORDER_FIELDS[:count]), "AVRO") for count in (1, 2))
     registry = connect(url)
     registered = registry.register_schema_full_response("orders", first)
-    expect(json.loads(connect(url).get_schema_by_guid(registered.guid).schema_str), json.loads(first.schema_str))
+    expect(
+        json.loads(connect(url).get_schema_by_guid(registered.guid).schema_str),
+        json.loads(first.schema_str),
+    )
     expect(registry.test_compatibility("orders", second), expected=False)
     expect(refusal(lambda: registry.register_schema("orders", second)), (409, 409))
     expect(refusal(lambda: registry.register_schema("orders", Schema("{", "AVRO"))), (422, 42201))
     expect(refusal(lambda: registry.get_schema(9999)), (404, 40403))
     registry.set_compatibility("orders", "forward")
     expect(registry.get_compatibility("orders"), "FORWARD")
-    registry.set_config("orders", ServerConfig(default_metadata=Metadata(None, MetadataProperties({"a": "b"}), None)))
+    registry.set_config(
+        "orders",
+        ServerConfig(default_metadata=Metadata(None, MetadataProperties({"a": "b"}), None)),
+    )
     registry.register_schema("orders", second)
     expect(connect(url).get_latest_with_metadata("orders", {"a": "b"}).version, 2)
 
     reference = SchemaReference("Order", "orders", 1)
-    outer = registry.register_schema("carts", Schema('{"type":"array","items":"Order"}', "AVRO", [reference]))
+    outer = registry.register_schema(
+        "carts", Schema('{"type":"array","items":"Order"}', "AVRO", [reference])
+    )
     expect(registry.get_referenced_by("orders", 1), [outer])
     expect(refusal(lambda: registry.delete_subject("orders")), (422, 42206))
     expect(registry.update_mode("carts", "READONLY"), "READONLY")
@@ -193,8 +211,14 @@ def parts(brokers: str, url: str, connect_url: str, sql_url: str) -> None:
             CREATE STREAM in_{name} WITH (KAFKA_TOPIC='in_{name}', VALUE_FORMAT='{name}');
             CREATE STREAM out_{name} WITH (KAFKA_TOPIC='out_{name}', VALUE_FORMAT='AVRO')
                 AS SELECT item, count * 2 AS twice FROM in_{name};"""
-        post(f"{sql_url}/ksql", {"ksql": statements, "streamsProperties": {"auto.offset.reset": "earliest"}})
-        expect(consume(brokers, f"out_{name}", AvroDeserializer(connect(url))), {"ITEM": "green tea", "TWICE": 6})
+        post(
+            f"{sql_url}/ksql",
+            {"ksql": statements, "streamsProperties": {"auto.offset.reset": "earliest"}},
+        )
+        expect(
+            consume(brokers, f"out_{name}", AvroDeserializer(connect(url))),
+            {"ITEM": "green tea", "TWICE": 6},
+        )
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "out.txt"
         config = {
@@ -218,12 +242,19 @@ def failover(*servers: str) -> None:
         registry = connect(urls[number % len(urls)])
         while not is_over.is_set():
             # Two clients register each schema, under subjects of their own.
-            subject, text = f"s{number}-{step}", f'{{"type":"fixed","name":"F{number // 2}","size":{step + 1}}}'
+            subject, text = (
+                f"s{number}-{step}",
+                f'{{"type":"fixed","name":"F{number // 2}","size":{step + 1}}}',
+            )
             try:
-                answers.append((subject, text, registry.register_schema(subject, Schema(text, "AVRO"))))
+                answers.append(
+                    (subject, text, registry.register_schema(subject, Schema(text, "AVRO")))
+                )
                 step += 1
             except (SchemaRegistryError, httpx2.TransportError) as error:
-                if isinstance(error, SchemaRegistryError) and not httpx2.codes.is_server_error(error.http_status_code):
+                if isinstance(error, SchemaRegistryError) and not httpx2.codes.is_server_error(
+                    error.http_status_code
+                ):
                     raise
                 urls.append(urls.pop(0))
                 registry = connect(urls[number % len(urls)])
@@ -233,7 +264,10 @@ def failover(*servers: str) -> None:
         try:
             # The server with the smallest URL leads in the end.
             leader = min(pids)
-            until("it leads", lambda: "\nmainstem_registry_leader 1" in httpx2.get(f"{leader}/metrics").text)
+            until(
+                "it leads",
+                lambda: "\nmainstem_registry_leader 1" in httpx2.get(f"{leader}/metrics").text,
+            )
             before = len(answers)
             until("schemas are registered", lambda: len(answers) >= before + 5 * CLIENTS)
             os.kill(int(pids[leader]), signal.SIGKILL)

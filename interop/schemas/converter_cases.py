@@ -14,7 +14,26 @@ Json = dict[str, Any]
 # A type, and a function that returns a value of it.
 Typed = tuple[Any, Callable[[], Any]]
 
-NAMES = ["id", "name", "email", "created_at", "amount", "note", "tags", "city", "zip", "qty", "unit", "price", "sku", "state", "kind", "owner", "Aa", "BB"]
+NAMES = [
+    "id",
+    "name",
+    "email",
+    "created_at",
+    "amount",
+    "note",
+    "tags",
+    "city",
+    "zip",
+    "qty",
+    "unit",
+    "price",
+    "sku",
+    "state",
+    "kind",
+    "owner",
+    "Aa",
+    "BB",
+]
 FLAGS = {
     "AVRO": [
         "enhanced.avro.schema.support",
@@ -22,7 +41,11 @@ FLAGS = {
         "ignore.default.for.nullables",
         "scrub.invalid.names",
     ],
-    "JSON": ["use.optional.for.nonrequired", "object.additional.properties", "ignore.default.for.nullables"],
+    "JSON": [
+        "use.optional.for.nonrequired",
+        "object.additional.properties",
+        "ignore.default.for.nullables",
+    ],
     "PROTOBUF": [
         "wrapper.for.raw.primitives",
         "int.for.enums",
@@ -48,13 +71,19 @@ LOGICAL = {
     "Timestamp": ("int64", [0, 1700000000123, -1]),
     "Decimal": (
         "bytes",
-        [base64.b64encode(n.to_bytes(12, "big", signed=True)).decode() for n in (0, 150, -1, 10**22 + 1)],
+        [
+            base64.b64encode(n.to_bytes(12, "big", signed=True)).decode()
+            for n in (0, 150, -1, 10**22 + 1)
+        ],
     ),
 }
 PROTOBUF_VALUES = {
     **dict.fromkeys(["int32", "sint32", "sfixed32", "google.protobuf.Int32Value"], VALUES["int32"]),
     **dict.fromkeys(["int64", "sint64", "sfixed64", "google.protobuf.Int64Value"], VALUES["int64"]),
-    **{name: [0, 2**32 - 1] for name in ("uint32", "fixed32", "uint64", "google.protobuf.UInt32Value")},
+    **{
+        name: [0, 2**32 - 1]
+        for name in ("uint32", "fixed32", "uint64", "google.protobuf.UInt32Value")
+    },
     **dict.fromkeys(["float", "double", "google.protobuf.DoubleValue"], VALUES["float"]),
     **dict.fromkeys(["string", "google.protobuf.StringValue"], VALUES["string"]),
     **dict.fromkeys(["bool", "google.protobuf.BoolValue"], VALUES["boolean"]),
@@ -92,8 +121,13 @@ def type_name() -> str:
 def connect_struct(depth: int) -> Typed:
     fields: dict[str, Typed] = {}
     for name in [] if chance(3) else names(depth):
-        fields[name] = random.choice(list(fields.values())) if fields and chance(15) else connect(depth + 1)
-    schema = {"type": "struct", "fields": [{**inner, "field": name} for name, (inner, _) in fields.items()]}
+        fields[name] = (
+            random.choice(list(fields.values())) if fields and chance(15) else connect(depth + 1)
+        )
+    schema = {
+        "type": "struct",
+        "fields": [{**inner, "field": name} for name, (inner, _) in fields.items()],
+    }
     return schema, lambda: {name: value() for name, (_, value) in fields.items()}
 
 
@@ -110,7 +144,9 @@ def connect_type(depth: int) -> Typed:
             return {"type": "map", "keys": {"type": "string"}, "values": items}, lambda: dict(
                 zip(keys, some(item), strict=False)
             )
-        return {"type": "map", "keys": {"type": "int32"}, "values": items}, lambda: list(enumerate(some(item)))
+        return {"type": "map", "keys": {"type": "int32"}, "values": items}, lambda: list(
+            enumerate(some(item))
+        )
     if chance(75):
         kind = random.choice(list(VALUES))
         return {"type": kind}, one_of(VALUES[kind])
@@ -128,7 +164,11 @@ def connect(depth: int) -> Typed:
     schema, value = connect_type(depth)
     if chance(50 if schema["type"] == "struct" else 10):
         schema.setdefault("name", type_name())
-    for key, content in (("version", 3), ("doc", "A note."), ("parameters", dict.fromkeys(names(1), "x"))):
+    for key, content in (
+        ("version", 3),
+        ("doc", "A note."),
+        ("parameters", dict.fromkeys(names(1), "x")),
+    ):
         if chance(15):
             schema.setdefault(key, content)
     if '"struct"' not in json.dumps(schema) and chance(20):
@@ -144,10 +184,18 @@ def avro_record(depth: int) -> Json:
         if chance(40):
             kind, default = random.choice([(["null", kind], None), ([kind, "null"], default)])
         elif chance(15):
-            kind, default = random.sample(["null", "int", "string", "double", avro_record(3)], 3), ...
+            kind, default = (
+                random.sample(["null", "int", "string", "double", avro_record(3)], 3),
+                ...,
+            )
         field = {"name": name, "type": kind, **({"doc": "A field."} if chance(15) else {})}
         fields.append({**field, "default": default} if default is not ... and chance(50) else field)
-    return {"type": "record", "name": type_name(), "fields": fields, **({"doc": "A record."} if chance(20) else {})}
+    return {
+        "type": "record",
+        "name": type_name(),
+        "fields": fields,
+        **({"doc": "A record."} if chance(20) else {}),
+    }
 
 
 def avro(depth: int) -> tuple[Any, Any]:
@@ -155,7 +203,11 @@ def avro(depth: int) -> tuple[Any, Any]:
     if depth < 3 and chance(30):
         inner = avro(depth + 1)[0]
         return random.choice(
-            [(avro_record(depth), ...), ({"type": "array", "items": inner}, []), ({"type": "map", "values": inner}, {})]
+            [
+                (avro_record(depth), ...),
+                ({"type": "array", "items": inner}, []),
+                ({"type": "map", "values": inner}, {}),
+            ]
         )
     decimal = {"logicalType": "decimal", "precision": 9, "scale": 2}
     return random.choice(
@@ -170,19 +222,37 @@ def avro(depth: int) -> tuple[Any, Any]:
                 ("bytes", "ÿ"),
             ],
             ({"type": "string", "avro.java.string": "String"}, ""),
-            ({"type": "enum", "name": type_name(), "symbols": ["B", "A"], "doc": "An enum.", "default": "A"}, "B"),
+            (
+                {
+                    "type": "enum",
+                    "name": type_name(),
+                    "symbols": ["B", "A"],
+                    "doc": "An enum.",
+                    "default": "A",
+                },
+                "B",
+            ),
             ({"type": "fixed", "name": type_name(), "size": 2}, "ab"),
             ({"type": "fixed", "name": type_name(), "size": 4, **decimal}, ...),
             ({"type": "bytes", **decimal}, "\u0001"),
             ({"type": "int", "logicalType": "date"}, 1),
-            ({"type": "long", "logicalType": random.choice(["timestamp-millis", "timestamp-micros"])}, 1),
+            (
+                {
+                    "type": "long",
+                    "logicalType": random.choice(["timestamp-millis", "timestamp-micros"]),
+                },
+                1,
+            ),
         ]
     )
 
 
 def avro_case() -> Json:
     schema = avro_record(0)
-    renamed = [{**field, "name": field["name"] + "2", "aliases": [field["name"]]} for field in schema["fields"][1:]]
+    renamed = [
+        {**field, "name": field["name"] + "2", "aliases": [field["name"]]}
+        for field in schema["fields"][1:]
+    ]
     latest = {**schema, "fields": [{"name": "added", "type": "string", "default": "kg"}, *renamed]}
     return {"schema": json.dumps(schema), "latest": json.dumps(latest)}
 
@@ -195,7 +265,9 @@ def json_object(depth: int, definitions: Json) -> Typed:
         "properties": {name: inner for name, (inner, _) in fields.items()},
         "required": required,
     }
-    return schema, lambda: {name: value() for name, (_, value) in fields.items() if name in required or chance(50)}
+    return schema, lambda: {
+        name: value() for name, (_, value) in fields.items() if name in required or chance(50)
+    }
 
 
 def json_schema(depth: int, definitions: Json) -> Typed:
@@ -214,7 +286,9 @@ def json_schema(depth: int, definitions: Json) -> Typed:
         case 4:
             return {
                 "enum": ["b", "a", *names(1)],
-                **random.choice([{}, {"type": "string"}, {"type": ["string", "null"], "default": "a"}]),
+                **random.choice(
+                    [{}, {"type": "string"}, {"type": ["string", "null"], "default": "a"}]
+                ),
             }, one_of(["a", "b"])
         case 5:
             return {"type": random.sample(["string", "integer", "null"], 3)}, one_of(["a", 1, None])
@@ -229,7 +303,10 @@ def json_schema(depth: int, definitions: Json) -> Typed:
             return {"$ref": f"#/definitions/{name}"}, value
         case 12:
             members = [
-                {"type": "object", "properties": {"data": {"type": "object", "properties": {name: schema}}}}
+                {
+                    "type": "object",
+                    "properties": {"data": {"type": "object", "properties": {name: schema}}},
+                }
                 for name in "ab"
             ]
             return {"oneOf": members}, lambda: {"data": {random.choice("ab"): value()}}
@@ -248,8 +325,15 @@ def json_case() -> Json:
     schema["definitions"] = definitions
     if chance(30):
         schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"
-    latest = {**schema, "properties": {**schema["properties"], "added": {"type": "string", "default": "kg"}}}
-    return {"schema": json.dumps(schema), "latest": json.dumps(latest), "record": json.dumps(value())}
+    latest = {
+        **schema,
+        "properties": {**schema["properties"], "added": {"type": "string", "default": "kg"}},
+    }
+    return {
+        "schema": json.dumps(schema),
+        "latest": json.dumps(latest),
+        "record": json.dumps(value()),
+    }
 
 
 def protobuf_message(depth: int, label: str) -> tuple[str, Json]:
@@ -263,10 +347,16 @@ def protobuf_message(depth: int, label: str) -> tuple[str, Json]:
             text += f"message {kind} {{ {fields} }} "
         field, value = random.choice(
             [
-                *[(f"{prefix} {kind} {name} = {number};", value) for prefix in (label, label, "optional")],
+                *[
+                    (f"{prefix} {kind} {name} = {number};", value)
+                    for prefix in (label, label, "optional")
+                ],
                 (f"repeated {kind} {name} = {number};", [value, value]),
                 (f"map<string, {kind}> {name} = {number};", {"k": value}),
-                (f"oneof choice{number} {{ {kind} {name} = {number}; bool other{number} = {number + 50}; }}", value),
+                (
+                    f"oneof choice{number} {{ {kind} {name} = {number}; bool other{number} = {number + 50}; }}",
+                    value,
+                ),
             ]
         )
         text += field + " "
@@ -277,10 +367,16 @@ def protobuf_message(depth: int, label: str) -> tuple[str, Json]:
 def protobuf_case() -> Json:
     syntax, label = ("proto2", "optional") if chance(20) else ("proto3", "")
     fields, record = protobuf_message(0, label)
-    imports = "".join(f'import "google/protobuf/{name}.proto"; ' for name in ("wrappers", "timestamp", "duration"))
+    imports = "".join(
+        f'import "google/protobuf/{name}.proto"; ' for name in ("wrappers", "timestamp", "duration")
+    )
     start = f'syntax = "{syntax}"; package shop; {imports} enum Colour {{ RED = 0; BLUE = 2; }}'
     latest = f"{start} message First {{}} message Order {{ {fields} {label} string added = 99; }}"
-    return {"schema": f"{start} message Order {{ {fields} }}", "latest": latest, "record": json.dumps(record)}
+    return {
+        "schema": f"{start} message Order {{ {fields} }}",
+        "latest": latest,
+        "record": json.dumps(record),
+    }
 
 
 def case(language: str) -> Json:
@@ -291,7 +387,9 @@ def case(language: str) -> Json:
         # Without this setting, our converters keep more nulls.
         settings["ignore.default.for.nullables"] = random.choice(["true", "false"])
     if language == "PROTOBUF":
-        settings[random.choice(["optional.for.nullables", "wrapper.for.nullables"])] = random.choice(["true", "false"])
+        settings[random.choice(["optional.for.nullables", "wrapper.for.nullables"])] = (
+            random.choice(["true", "false"])
+        )
     if chance(60):
         schema, value = connect(0)
         # Confluent's converter writes a date or a decimal outside a struct with the schema of another message.

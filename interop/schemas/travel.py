@@ -54,8 +54,14 @@ CONVERTERS = {
     "PROTOBUF": "io.confluent.connect.protobuf.ProtobufConverter",
 }
 IN_HEADER = {"schema.id.serializer": header_schema_id_serializer}
-ORDERS = [{"item": "thé", "cents": 2**40, "tags": ["a", "b"]}, {"item": "cake", "cents": -7, "tags": ["c"]}]
-PRINTED_ORDERS = ["Struct{item=thé,cents=1099511627776,tags=[a, b]}", "Struct{item=cake,cents=-7,tags=[c]}"]
+ORDERS = [
+    {"item": "thé", "cents": 2**40, "tags": ["a", "b"]},
+    {"item": "cake", "cents": -7, "tags": ["c"]},
+]
+PRINTED_ORDERS = [
+    "Struct{item=thé,cents=1099511627776,tags=[a, b]}",
+    "Struct{item=cake,cents=-7,tags=[c]}",
+]
 
 Row = dict[str, Any]
 Serializer = Callable[[Any, SerializationContext], bytes]
@@ -69,7 +75,10 @@ def call(url: str, body: Row | None = None, method: str | None = None) -> Any:
 
 
 def sql(text: str, path: str = "ksql") -> Any:
-    return call(f"{ADDRESSES['sql']}/{path}", {"ksql": text, "streamsProperties": {"auto.offset.reset": "earliest"}})
+    return call(
+        f"{ADDRESSES['sql']}/{path}",
+        {"ksql": text, "streamsProperties": {"auto.offset.reset": "earliest"}},
+    )
 
 
 def select(columns: str, stream: str, count: int) -> list[list[Any]]:
@@ -93,7 +102,10 @@ def sink(topic: str, format_: str, more: Row | None = None) -> Callable[[int], l
     connector(f"{topic}-sink", config | (more or {}))
 
     def lines(count: int) -> list[str]:
-        until(f"{count} lines of {topic}", lambda: file.exists() and file.read_bytes().count(b"\n") >= count)
+        until(
+            f"{count} lines of {topic}",
+            lambda: file.exists() and file.read_bytes().count(b"\n") >= count,
+        )
         return file.read_text(encoding="utf-8").splitlines()
 
     return lines
@@ -104,7 +116,9 @@ def create(topic: str) -> None:
     admin.create_topics([NewTopic(topic, 1)])[topic].result()
 
 
-def produce(topic: str, values: list[tuple[Serializer, Any]], key: tuple[Serializer, Any] | None = None) -> None:
+def produce(
+    topic: str, values: list[tuple[Serializer, Any]], key: tuple[Serializer, Any] | None = None
+) -> None:
     create(topic)
     producer = Producer(KAFKA)
     for serializer, value in values:
@@ -116,14 +130,20 @@ def produce(topic: str, values: list[tuple[Serializer, Any]], key: tuple[Seriali
 
 
 def consume(topic: str, count: int) -> list[Message]:
-    consumer = Consumer(KAFKA | {"group.id": "unused", "enable.auto.commit": False, "fetch.wait.max.ms": 50})
+    consumer = Consumer(
+        KAFKA | {"group.id": "unused", "enable.auto.commit": False, "fetch.wait.max.ms": 50}
+    )
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     messages = [
-        until(f"a record of {topic}", lambda: [it] if (it := consumer.poll(0.1)) is not None else None)[0]
+        until(
+            f"a record of {topic}", lambda: [it] if (it := consumer.poll(0.1)) is not None else None
+        )[0]
         for _ in range(count)
     ]
     consumer.close()
-    assert not any(message.error() for message in messages), [message.error() for message in messages]
+    assert not any(message.error() for message in messages), [
+        message.error() for message in messages
+    ]
     return messages
 
 
@@ -147,12 +167,16 @@ def serializer_of_orders(format_: str, config: Row) -> Serializer:
     if format_ == "AVRO":
         types = {"item": "string", "cents": "long", "tags": {"type": "array", "items": "string"}}
         fields = [{"name": name, "type": type_} for name, type_ in types.items()]
-        return AvroSerializer(REGISTRY, json.dumps({"type": "record", "name": "Order", "fields": fields}), conf=config)
+        return AvroSerializer(
+            REGISTRY, json.dumps({"type": "record", "name": "Order", "fields": fields}), conf=config
+        )
     if format_ == "JSON_SR":
         tags = {"type": "array", "items": {"type": "string"}}
         properties = {"item": {"type": "string"}, "cents": {"type": "integer"}, "tags": tags}
         return JSONSerializer(
-            json.dumps({"title": "Order", "type": "object", "properties": properties}), REGISTRY, conf=config
+            json.dumps({"title": "Order", "type": "object", "properties": properties}),
+            REGISTRY,
+            conf=config,
         )
     order = message_class(["item", "cents", "tags"])
     serializer = ProtobufSerializer(order, REGISTRY, config)
@@ -164,13 +188,21 @@ def read(format_: str, topic: str, count: int, names: list[str]) -> list[Any]:
     if format_ == "PROTOBUF":
         deserializer = ProtobufDeserializer(message_class(names), {}, REGISTRY)
     else:
-        deserializer = AvroDeserializer(REGISTRY) if format_ == "AVRO" else JSONDeserializer(None, None, REGISTRY)
+        deserializer = (
+            AvroDeserializer(REGISTRY)
+            if format_ == "AVRO"
+            else JSONDeserializer(None, None, REGISTRY)
+        )
     messages = consume(topic, count)
     values = [
-        deserializer(it.value(), SerializationContext(topic, MessageField.VALUE, it.headers())) for it in messages
+        deserializer(it.value(), SerializationContext(topic, MessageField.VALUE, it.headers()))
+        for it in messages
     ]
     if format_ == "PROTOBUF":
-        values = [json_format.MessageToDict(value) | {names[1]: getattr(value, names[1])} for value in values]
+        values = [
+            json_format.MessageToDict(value) | {names[1]: getattr(value, names[1])}
+            for value in values
+        ]
     return values
 
 
@@ -178,7 +210,14 @@ def from_python(format_: str) -> None:
     """The second record has its schema in a header. SQL infers the columns, and writes each format."""
     topic = f"python_{format_.lower()}"
     produce(
-        topic, list(zip([serializer_of_orders(format_, config) for config in [{}, IN_HEADER]], ORDERS, strict=True))
+        topic,
+        list(
+            zip(
+                [serializer_of_orders(format_, config) for config in [{}, IN_HEADER]],
+                ORDERS,
+                strict=True,
+            )
+        ),
     )
     printed = sink(topic, format_)
     sql(f"CREATE STREAM {topic} WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='{format_}');")
@@ -193,9 +232,9 @@ def from_python(format_: str) -> None:
         found = read(other, copy, 2, ["ITEM", "CENTS", "TAGS"])
         assert found == expected, (copy, found)
     assert printed(2) == PRINTED_ORDERS, printed(2)
-    assert printed_copy(2) == [re.sub(r"\w+=", lambda name: name[0].upper(), line) for line in PRINTED_ORDERS], (
-        printed_copy(2)
-    )
+    assert printed_copy(2) == [
+        re.sub(r"\w+=", lambda name: name[0].upper(), line) for line in PRINTED_ORDERS
+    ], printed_copy(2)
 
 
 def from_connect(format_: str) -> None:
@@ -224,15 +263,21 @@ def from_connect(format_: str) -> None:
         connector(topic, config)
         found = read(format_, topic, 1, ["item", "cents"])
         assert found == [{"item": "thé", "cents": 2**40}], found
-        assert ("__value_schema_id" in dict(consume(topic, 1)[0].headers() or [])) == (place == "Header")
+        assert ("__value_schema_id" in dict(consume(topic, 1)[0].headers() or [])) == (
+            place == "Header"
+        )
         sql(f"CREATE STREAM {topic} WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='{format_}');")
         assert select("item, cents", topic, 1) == [["thé", 2**40]]
 
 
 def unusual_schemas() -> None:
     produce("bare", [(AvroSerializer(REGISTRY, '"bytes"'), b"\x04abcdef")])
-    sql("CREATE STREAM bare (b BYTES) WITH (KAFKA_TOPIC='bare', VALUE_FORMAT='AVRO', WRAP_SINGLE_VALUE=false);")
-    sql("CREATE STREAM bare_copy WITH (KAFKA_TOPIC='bare_copy', WRAP_SINGLE_VALUE=false) AS SELECT * FROM bare;")
+    sql(
+        "CREATE STREAM bare (b BYTES) WITH (KAFKA_TOPIC='bare', VALUE_FORMAT='AVRO', WRAP_SINGLE_VALUE=false);"
+    )
+    sql(
+        "CREATE STREAM bare_copy WITH (KAFKA_TOPIC='bare_copy', WRAP_SINGLE_VALUE=false) AS SELECT * FROM bare;"
+    )
 
     types = {
         "price": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2},
@@ -249,18 +294,31 @@ def unusual_schemas() -> None:
     key = (AvroSerializer(REGISTRY, '"string"', conf=IN_HEADER), "k")
     produce(
         "nodes",
-        [(AvroSerializer(REGISTRY, json.dumps(node)), parent | {"price": decimal.Decimal("12.50"), "parent": parent})],
+        [
+            (
+                AvroSerializer(REGISTRY, json.dumps(node)),
+                parent | {"price": decimal.Decimal("12.50"), "parent": parent},
+            )
+        ],
         key,
     )
     printed = sink("nodes", "AVRO", {"key.converter": CONVERTERS["AVRO"]})
-    columns = "k STRING KEY, price DECIMAL(6, 2), placed TIMESTAMP, parent STRUCT<price DECIMAL(6, 2)>"
+    columns = (
+        "k STRING KEY, price DECIMAL(6, 2), placed TIMESTAMP, parent STRUCT<price DECIMAL(6, 2)>"
+    )
     sql(f"CREATE STREAM nodes ({columns}) WITH (KAFKA_TOPIC='nodes', FORMAT='AVRO');")
     sql(
         "CREATE STREAM prices WITH (KAFKA_TOPIC='prices') AS SELECT k, price, placed, parent->price AS before FROM nodes;"
     )
 
-    anything = {"title": "Event", "type": "object", "properties": {"id": {"type": "integer"}, "data": {}}}
-    produce("events", [(JSONSerializer(json.dumps(anything), REGISTRY), {"id": 1, "data": {"a": [1]}})])
+    anything = {
+        "title": "Event",
+        "type": "object",
+        "properties": {"id": {"type": "integer"}, "data": {}},
+    }
+    produce(
+        "events", [(JSONSerializer(json.dumps(anything), REGISTRY), {"id": 1, "data": {"a": [1]}})]
+    )
     printed_events = sink("events", "JSON_SR")
     sql("CREATE STREAM events WITH (KAFKA_TOPIC='events', VALUE_FORMAT='JSON_SR');")
 
@@ -270,7 +328,9 @@ def unusual_schemas() -> None:
         {"PRICE": decimal.Decimal("12.50"), "PLACED": placed, "BEFORE": parent["price"]}
     ]
     assert select("k", "prices", 1) == [["k"]]
-    assert 'parent={"price":-0.10,"placed":1767323045000,"parent":null}' in printed(1)[0], printed(1)
+    assert 'parent={"price":-0.10,"placed":1767323045000,"parent":null}' in printed(1)[0], printed(
+        1
+    )
     assert printed_events(1) == ['Struct{id=1,data={"a":[1]}}']
     assert select("id, data", "events", 1) == [[1, '{"a":[1]}']]
 
@@ -294,7 +354,10 @@ def outage() -> None:
     gateway = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Gateway)
     threading.Thread(target=gateway.serve_forever, daemon=True).start()
     serializer = serializer_of_orders("AVRO", {})
-    produce("outage", [(serializer, ORDERS[0]), (lambda value, _: value, b"no schema"), (serializer, ORDERS[1])])
+    produce(
+        "outage",
+        [(serializer, ORDERS[0]), (lambda value, _: value, b"no schema"), (serializer, ORDERS[1])],
+    )
     settings = {
         "value.converter.schema.registry.url": f"http://127.0.0.1:{gateway.server_port}",
         "value.converter.max.retries": "0",
@@ -310,7 +373,10 @@ def outage() -> None:
     for status, reason in [(401, "not authorized"), (503, "the status 503")]:
         Gateway.status = status
         until(
-            reason, lambda reason=reason: reason in json.dumps(call(f"{ADDRESSES['connect']}/connectors?expand=status"))
+            reason,
+            lambda reason=reason: (
+                reason in json.dumps(call(f"{ADDRESSES['connect']}/connectors?expand=status"))
+            ),
         )
     Gateway.status = None
     assert printed(2) == PRINTED_ORDERS, printed(2)
@@ -325,13 +391,16 @@ def manual() -> None:
         template = re.search(r"```(\w+)\n(.*?CHANGE.*?)```", section, re.DOTALL)
         if not template:
             continue
-        format_ = {"Avro": "AVRO", "JSON": "JSON", "Protobuf": "PROTOBUF"}[section.split()[0].rstrip(":")]
+        format_ = {"Avro": "AVRO", "JSON": "JSON", "Protobuf": "PROTOBUF"}[
+            section.split()[0].rstrip(":")
+        ]
         policy = "LENIENT" if "LENIENT" in section.splitlines()[0] else "STRICT"
         for change, *parts, backward, forward in re.findall(
             r"^\| (.+?) \| (.*?) \| (.*?) \| (yes|no) \| (yes|no) \|$", section, re.MULTILINE
         ):
             before, after = (
-                {"schemaType": format_, "schema": template[2].replace("CHANGE", part.strip("`"))} for part in parts
+                {"schemaType": format_, "schema": template[2].replace("CHANGE", part.strip("`"))}
+                for part in parts
             )
             rows += 1
             call(f"{ADDRESSES['registry']}/subjects/manual-{rows}/versions", before)
@@ -339,9 +408,15 @@ def manual() -> None:
                 config = {"compatibility": level, "compatibilityPolicy": policy}
                 call(f"{ADDRESSES['registry']}/config/manual-{rows}", config, "PUT")
                 answer = call(
-                    f"{ADDRESSES['registry']}/compatibility/subjects/manual-{rows}/versions/latest?verbose=true", after
+                    f"{ADDRESSES['registry']}/compatibility/subjects/manual-{rows}/versions/latest?verbose=true",
+                    after,
                 )
-                assert answer["is_compatible"] == (expected == "yes"), (format_, change, level, answer)
+                assert answer["is_compatible"] == (expected == "yes"), (
+                    format_,
+                    change,
+                    level,
+                    answer,
+                )
     assert rows == len(re.findall(r"\| (yes|no) \|\n", page)) > 20, rows
 
 

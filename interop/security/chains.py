@@ -22,13 +22,24 @@ CLIENTS_WITHOUT_TLS_1_2, SERVERS_WITHOUT_TLS_1_2 = ("pss-key",), ("p521-key", "p
 
 
 def openssl(line: str, check: bool = True) -> bool:
-    return subprocess.run(["openssl", *line.split()], capture_output=True, check=check).returncode == 0
+    return (
+        subprocess.run(["openssl", *line.split()], capture_output=True, check=check).returncode == 0
+    )
 
 
-def issue(name: str, issuer: str, extensions: str, key: str = "P-256", options: str = "", subject: str = "") -> str:
+def issue(
+    name: str,
+    issuer: str,
+    extensions: str,
+    key: str = "P-256",
+    options: str = "",
+    subject: str = "",
+) -> str:
     """Writes NAME.key, and NAME.pem with the chain. Without an issuer, it signs itself."""
     kind = f"ec -pkeyopt ec_paramgen_curve:{key}" if key.startswith("P-") else key
-    openssl(f"req -new -newkey {kind} -nodes -keyout {name}.key -subj /O={subject or name}/CN=localhost -out request")
+    openssl(
+        f"req -new -newkey {kind} -nodes -keyout {name}.key -subj /O={subject or name}/CN=localhost -out request"
+    )
     Path("extensions").write_text(extensions.replace(" ", "\n"))
     options += " -extfile extensions" if extensions else ""
     signer = f"-CA {issuer}.pem -CAkey {issuer}.key" if issuer else f"-key {name}.key"
@@ -40,7 +51,9 @@ def issue(name: str, issuer: str, extensions: str, key: str = "P-256", options: 
 
 def replace_issuers(name: str, *issuers: str) -> None:
     openssl(f"x509 -in {name}.pem -out alone.pem")
-    Path(f"{name}.pem").write_text("".join(Path(f"{part}.pem").read_text() for part in ("alone", *issuers)))
+    Path(f"{name}.pem").write_text(
+        "".join(Path(f"{part}.pem").read_text() for part in ("alone", *issuers))
+    )
 
 
 def chains() -> tuple[list[str], list[str]]:
@@ -52,7 +65,10 @@ def chains() -> tuple[list[str], list[str]]:
     root = roots[0]
     middle = issue("middle", root, ISSUER + ",pathlen:0")
     good = [issue(f"{name}-sha512", name, LEAF, options="-sha512") for name in roots]
-    good += [issue(f"P-521-{digest}", "P-521", LEAF, options=f"-{digest}") for digest in ("sha256", "sha384")]
+    good += [
+        issue(f"P-521-{digest}", "P-521", LEAF, options=f"-{digest}")
+        for digest in ("sha256", "sha384")
+    ]
     good += [
         issue("p521-key", root, LEAF, "P-521"),
         issue("pss-key", root, LEAF, "rsa-pss"),
@@ -62,7 +78,9 @@ def chains() -> tuple[list[str], list[str]]:
     ]
     # The expired certificate of an issuer comes before its present one.
     openssl("x509 -x509toreq -in middle.pem -key middle.key -copy_extensions copy -out request")
-    openssl(f"x509 -req -in request -copy_extensions copy -CA {root}.pem -CAkey {root}.key -days -1 -out former.pem")
+    openssl(
+        f"x509 -req -in request -copy_extensions copy -CA {root}.pem -CAkey {root}.key -days -1 -out former.pem"
+    )
     good.append(issue("renewed-issuer", middle, ISSUER))
     replace_issuers("renewed-issuer", "former", middle)
     bad_issuers = [
@@ -128,7 +146,11 @@ def differences(name: str, expected: bool) -> list[str]:
             verdicts[f"the broker, {version.name}"] = accepts_client(name, version)
         if version == TLS_1_3 or name not in SERVERS_WITHOUT_TLS_1_2:
             verdicts[f"the client, {version.name}"] = accepts_server(name, version)
-    return [f"{name}: {judge} says {verdict}" for judge, verdict in verdicts.items() if verdict != expected]
+    return [
+        f"{name}: {judge} says {verdict}"
+        for judge, verdict in verdicts.items()
+        if verdict != expected
+    ]
 
 
 def main() -> None:
@@ -139,9 +161,13 @@ def main() -> None:
         mainstem.admin.listener=127.0.0.1:0 connection.failed.authentication.delay.ms=0
         ssl.keystore.location=store.pem ssl.truststore.location=trusted.pem ssl.client.auth=required"""
     Path("server.properties").write_text("\n".join(settings.split()))
-    with subprocess.Popen([BINARY, "server", "server.properties"], stdout=subprocess.PIPE, text=True) as broker:
+    with subprocess.Popen(
+        [BINARY, "server", "server.properties"], stdout=subprocess.PIPE, text=True
+    ) as broker:
         try:
-            assert broker.stdout and any("RUNNING" in line for line in broker.stdout), "the broker has ended"
+            assert broker.stdout and any("RUNNING" in line for line in broker.stdout), (
+                "the broker has ended"
+            )
             wrong = [line for name in good + bad for line in differences(name, name in good)]
         finally:
             broker.kill()

@@ -40,7 +40,10 @@ class Server:
 
     def start(self, state: str = "state") -> None:
         self.url = f"http://127.0.0.1:{free_port()}"
-        own = [f"--override=listeners={self.url}", f"--override=ksql.streams.state.dir={self.folder / state}"]
+        own = [
+            f"--override=listeners={self.url}",
+            f"--override=ksql.streams.state.dir={self.folder / state}",
+        ]
         log = self.folder / "server.log"
         self.process = start(*self.command, *own, log=log)
         until(f"start in {log}", lambda: f"SQL is ready at {self.url}" in log.read_text())
@@ -67,12 +70,20 @@ class Chain:
         self.statements: list[str] = []
         self.sqlite = sqlite3.connect(":memory:")
         self.last, self.key = "a", "k"
-        for name, kind, key in [("a", "STREAM", "KEY"), ("b", "STREAM", "KEY"), ("t", "TABLE", "PRIMARY KEY")]:
-            self.statements.append(f"CREATE {kind} {name} (k STRING {key}, g STRING, x BIGINT) {self.topic(name)};")
+        for name, kind, key in [
+            ("a", "STREAM", "KEY"),
+            ("b", "STREAM", "KEY"),
+            ("t", "TABLE", "PRIMARY KEY"),
+        ]:
+            self.statements.append(
+                f"CREATE {kind} {name} (k STRING {key}, g STRING, x BIGINT) {self.topic(name)};"
+            )
             self.sqlite.execute(f"CREATE TABLE {name} (k, g, x, ts)")
         stages = [self.filter, self.rekey, self.rekey, self.look_up, self.join, self.join]
         pairs = [[self.merge], [self.look_up_derived], [dice.choice(stages), self.retime]]
-        before = dice.choice([dice.choices(stages, k=count) for count in (0, 1, 1, 2, 2, 2)] + pairs)
+        before = dice.choice(
+            [dice.choices(stages, k=count) for count in (0, 1, 1, 2, 2, 2)] + pairs
+        )
         for stage in before:
             stage()
         self.is_table = self.is_final = False
@@ -88,7 +99,9 @@ class Chain:
 
     def add(self, query: str, view: str, more: str = "") -> None:
         self.last = f"s{len(self.statements)}"
-        self.statements.append(f"CREATE STREAM {self.last} {self.topic(self.last, more)} AS {query};")
+        self.statements.append(
+            f"CREATE STREAM {self.last} {self.topic(self.last, more)} AS {query};"
+        )
         self.sqlite.execute(f"CREATE VIEW {self.last} (k, g, x, ts) AS {view}")
 
     def filter(self) -> None:
@@ -97,7 +110,9 @@ class Chain:
 
     def rekey(self) -> None:
         self.key = "g" if self.key == "k" else "k"
-        self.add(f"SELECT k, g, x FROM {self.last} PARTITION BY {self.key}", f"SELECT * FROM {self.last}")
+        self.add(
+            f"SELECT k, g, x FROM {self.last} PARTITION BY {self.key}", f"SELECT * FROM {self.last}"
+        )
 
     def retime(self) -> None:
         shift, source = self.dice.choice([-5, 2]) * HOUR, f"FROM {self.last}"
@@ -115,13 +130,18 @@ class Chain:
         self.add(f"SELECT {columns} FROM {self.last} l JOIN {table} r {on}", view)
 
     def look_up_derived(self) -> None:
-        self.statements.append(f"CREATE TABLE u {self.topic('u')} AS SELECT k, SUM(x) AS x FROM t GROUP BY k;")
+        self.statements.append(
+            f"CREATE TABLE u {self.topic('u')} AS SELECT k, SUM(x) AS x FROM t GROUP BY k;"
+        )
         self.look_up("u")
 
     def join(self) -> None:
         self.key, kind = self.dice.choice("kg"), self.dice.choice(["INNER", "LEFT", "LEFT"])
         columns = "l.k AS k, l.g AS g, l.x + COALESCE(r.x, CAST(3000 AS BIGINT)) AS x"
-        sources, on = f"FROM {self.last} l {kind} JOIN b r", f"ON l.{self.key} = r.{self.dice.choice('kg')}"
+        sources, on = (
+            f"FROM {self.last} l {kind} JOIN b r",
+            f"ON l.{self.key} = r.{self.dice.choice('kg')}",
+        )
         view = f"SELECT {columns}, MAX(l.ts, COALESCE(r.ts, 0)) {sources} {on} AND ABS(l.ts - r.ts) <= 10000"
         self.add(f"SELECT {columns} {sources} WITHIN 10 SECONDS {self.grace()} {on}", view)
 
@@ -159,12 +179,22 @@ class Round:
 
     def tool(self, *arguments: str, text: str = "") -> str:
         command = [self.options.binary, *arguments, "-b", self.options.bootstrap]
-        return subprocess.run(command, input=text, capture_output=True, text=True, check=True, timeout=TIMEOUT).stdout
+        return subprocess.run(
+            command, input=text, capture_output=True, text=True, check=True, timeout=TIMEOUT
+        ).stdout
 
     def produce(self, rows: dict[str, list[tuple[str, str, int, int]]]) -> None:
         def send(name: str) -> None:
-            records = ({"key": k, "value": json.dumps({"g": g, "x": x}), "timestamp": ts} for k, g, x, ts in rows[name])
-            self.tool("produce", self.prefix + name, "--json", text="".join(json.dumps(it) + "\n" for it in records))
+            records = (
+                {"key": k, "value": json.dumps({"g": g, "x": x}), "timestamp": ts}
+                for k, g, x, ts in rows[name]
+            )
+            self.tool(
+                "produce",
+                self.prefix + name,
+                "--json",
+                text="".join(json.dumps(it) + "\n" for it in records),
+            )
 
         for name, new in rows.items():
             self.chain.sqlite.executemany(f"INSERT INTO {name} VALUES (?, ?, ?, ?)", new)
@@ -177,7 +207,9 @@ class Round:
         keys = dice.sample(KEYS, dice.choice([2, 7, 7]))
         for _ in range(RECORDS):
             self.time += dice.randrange(5) * 500
-            rows[dice.choice("aab")].append((dice.choice(keys), dice.choice(KEYS), dice.randrange(1000), self.time))
+            rows[dice.choice("aab")].append(
+                (dice.choice(keys), dice.choice(KEYS), dice.randrange(1000), self.time)
+            )
         self.produce(rows)
 
     def disturb(self, fault: str) -> None:
@@ -205,10 +237,21 @@ class Round:
 
     def results(self) -> list[tuple[Any, ...]]:
         chain, rows = self.chain, {}
-        read = ["consume", self.prefix + chain.last, "-e", "-o", "json", "-X", "isolation.level=read_committed"]
+        read = [
+            "consume",
+            self.prefix + chain.last,
+            "-e",
+            "-o",
+            "json",
+            "-X",
+            "isolation.level=read_committed",
+        ]
         for number, line in enumerate(self.tool(*read).split("\n")[:-1]):
             record = json.loads(line)
-            key, value = record.get("key_base64") or record["key"], json.loads(record["value"] or "null")
+            key, value = (
+                record.get("key_base64") or record["key"],
+                json.loads(record["value"] or "null"),
+            )
             if not chain.is_table:
                 value[chain.key.upper()] = key
                 rows[number] = (value["K"], value["G"], value["X"], record["timestamp"])
@@ -242,7 +285,12 @@ class Round:
             "ksql.streams.num.standby.replicas": standbys,
             "ksql.streams.session.timeout.ms": 6000,
         }
-        command = [self.options.binary, "sql", "server", *(f"--override={k}={v}" for k, v in settings.items())]
+        command = [
+            self.options.binary,
+            "sql",
+            "server",
+            *(f"--override={k}={v}" for k, v in settings.items()),
+        ]
         for number in range(servers):
             self.servers.append(Server(command, self.options.folder / f"{self.prefix}{number}"))
             self.servers[-1].start()
@@ -250,7 +298,10 @@ class Round:
         self.produce({"t": [(key, key, 3 * number, START - 1) for number, key in enumerate(KEYS)]})
         self.load()
         self.servers[0].execute("".join(chain.statements[3:]))
-        for fault in [*dice.sample(["load", "pause"], 2), *dice.choices(["kill", "kill", "pause"], k=self.options.faults)]:
+        for fault in [
+            *dice.sample(["load", "pause"], 2),
+            *dice.choices(["kill", "kill", "pause"], k=self.options.faults),
+        ]:
             until_clear(self.starting)
             self.disturb(fault)
         closing = [(key, key, 0, CLOSING) for key in KEYS]
@@ -258,7 +309,12 @@ class Round:
         expected = Counter(chain.sqlite.execute(chain.batch))
         assert expected, "the batch computation has no rows"
         until_clear(lambda: self.difference(expected))
-        late = [line for server in self.servers for line in server.metrics('reason="late"') if line[-2:] != " 0"]
+        late = [
+            line
+            for server in self.servers
+            for line in server.metrics('reason="late"')
+            if line[-2:] != " 0"
+        ]
         assert not late, late
         return expected.total()
 
@@ -266,9 +322,18 @@ class Round:
 def passes(options: argparse.Namespace, seed: int) -> bool:
     trial, began = Round(options, seed), time.monotonic()
     try:
-        print(f"seed {seed}: {trial.run()} rows agree after {time.monotonic() - began:.0f} s, {trial.events}", flush=True)
+        print(
+            f"seed {seed}: {trial.run()} rows agree after {time.monotonic() - began:.0f} s, {trial.events}",
+            flush=True,
+        )
     except (AssertionError, OSError, subprocess.SubprocessError) as error:
-        print(f"seed {seed} FAILS: {error}", trial.events, *trial.chain.statements, sep="\n  ", file=sys.stderr)
+        print(
+            f"seed {seed} FAILS: {error}",
+            trial.events,
+            *trial.chain.statements,
+            sep="\n  ",
+            file=sys.stderr,
+        )
         return False
     finally:
         for server in trial.servers:

@@ -21,10 +21,16 @@ earliest = {"ksql.streams.auto.offset.reset": "earliest"}
 query = "SELECT * FROM python EMIT CHANGES LIMIT 2;"
 rows = list(client.query(query, stream_properties=earliest, use_http2=True, parse=True))
 assert rows == [{"ID": 1, "TEXT": "a"}, {"ID": 2, "TEXT": "b"}], rows
-answer = json.loads("".join(client.query("SELECT * FROM python_b EMIT CHANGES LIMIT 1;", stream_properties=earliest)))
+answer = json.loads(
+    "".join(
+        client.query("SELECT * FROM python_b EMIT CHANGES LIMIT 1;", stream_properties=earliest)
+    )
+)
 assert answer[1]["row"]["columns"] == [2, "b"], answer
 
-endless = client.query("SELECT * FROM python EMIT CHANGES;", stream_properties=earliest, use_http2=True)
+endless = client.query(
+    "SELECT * FROM python EMIT CHANGES;", stream_properties=earliest, use_http2=True
+)
 header = json.loads(next(endless))
 assert client.close_query(header["queryId"])
 list(endless)  # Without an end, this would wait for ever.

@@ -37,7 +37,9 @@ def batch_windows(call: re.Match) -> str:
     step, size = lengths[0], lengths[-1]
     start = f"time_bucket(INTERVAL {step} SECOND, ts) - to_seconds(back)"
     bounds = f"{start} AS window_start, window_start + INTERVAL {size} SECOND AS window_end"
-    return f"(SELECT * EXCLUDE (back), {bounds} FROM {call[1]}, range(0, {size}, {step}) steps(back))"
+    return (
+        f"(SELECT * EXCLUDE (back), {bounds} FROM {call[1]}, range(0, {size}, {step}) steps(back))"
+    )
 
 
 def comparable(rows: list[Any], start: int) -> Counter:
@@ -50,15 +52,27 @@ def comparable(rows: list[Any], start: int) -> Counter:
 
     end = datetime.fromisoformat("1970-01-01") + timedelta(milliseconds=start + END - START)
     rows = [tuple(map(value, row)) for row in rows]
-    return Counter(row for row in rows if not any(isinstance(cell, datetime) and cell >= end for cell in row))
+    return Counter(
+        row for row in rows if not any(isinstance(cell, datetime) and cell >= end for cell in row)
+    )
 
 
 class Market:
     """Makes the events, writes them to the topics, and keeps them for DuckDB."""
 
     def __init__(self, options: argparse.Namespace, prefix: str) -> None:
-        self.options, self.prefix, self.dice, self.time = options, prefix, random.Random(options.seed), options.start
-        self.rows: dict[str, list[dict[str, Any]]] = {"person": [], "auction": [], "bid": [], "label": []}
+        self.options, self.prefix, self.dice, self.time = (
+            options,
+            prefix,
+            random.Random(options.seed),
+            options.start,
+        )
+        self.rows: dict[str, list[dict[str, Any]]] = {
+            "person": [],
+            "auction": [],
+            "bid": [],
+            "label": [],
+        }
 
     def recent(self, kind: str, count: int) -> int:
         """Returns an id that is new, or that is yet to come."""
@@ -69,10 +83,24 @@ class Market:
         self.time += dice.randint(1, 200)
         if kind == "person":
             region = dice.choice(["north", "south", "east", "west"])
-            row = {"id": number, "name": f"person {number}", "city": f"city {number % 9}", "region": region}
+            row = {
+                "id": number,
+                "name": f"person {number}",
+                "city": f"city {number % 9}",
+                "region": region,
+            }
         elif kind == "auction":
-            seller, expires = dice.choice([0, self.recent("person", 4)]), self.time + dice.randrange(20_000)
-            row = {"id": number, "item": f"item {number}", "seller": seller, "category": number % 3, "expires": expires}
+            seller, expires = (
+                dice.choice([0, self.recent("person", 4)]),
+                self.time + dice.randrange(20_000),
+            )
+            row = {
+                "id": number,
+                "item": f"item {number}",
+                "seller": seller,
+                "category": number % 3,
+                "expires": expires,
+            }
         else:
             row = {
                 "auction": self.recent("auction", 8),
@@ -87,19 +115,36 @@ class Market:
         return {"value": value, "partition": partition, "timestamp": self.time + ARRIVAL_DELAY}
 
     def produce(self, topic: str, records: list[dict[str, Any]]) -> None:
-        command = [self.options.binary, "produce", self.prefix + topic, "--json", "-b", self.options.bootstrap]
+        command = [
+            self.options.binary,
+            "produce",
+            self.prefix + topic,
+            "--json",
+            "-b",
+            self.options.bootstrap,
+        ]
         lines = "".join(json.dumps(record) + "\n" for record in records)
-        subprocess.run(command, input=lines, capture_output=True, text=True, check=True, timeout=TIMEOUT)
+        subprocess.run(
+            command, input=lines, capture_output=True, text=True, check=True, timeout=TIMEOUT
+        )
 
     def write_labels(self) -> None:
         start = self.options.start
-        rows = [{"id": number % 9, "label": f"label {number}", "ts": start + number * 2000} for number in range(200)]
+        rows = [
+            {"id": number % 9, "label": f"label {number}", "ts": start + number * 2000}
+            for number in range(200)
+        ]
         self.rows["label"] = rows
-        self.produce("labels", [{"key": str(it["id"]), "value": json.dumps(it), "timestamp": it["ts"]} for it in rows])
+        self.produce(
+            "labels",
+            [{"key": str(it["id"]), "value": json.dumps(it), "timestamp": it["ts"]} for it in rows],
+        )
 
     def write_events(self) -> None:
         kinds = self.dice.choices(["person", "auction", "bid"], [1, 3, 46], k=self.options.events)
-        self.produce("events", [self.event(kind, self.dice.randrange(PARTITIONS)) for kind in kinds])
+        self.produce(
+            "events", [self.event(kind, self.dice.randrange(PARTITIONS)) for kind in kinds]
+        )
 
     def close_windows(self) -> None:
         self.time = self.options.start + CLOSING - START
@@ -110,20 +155,31 @@ class Market:
         for kind, table in zip(self.rows, ["people", "auctions", "bids", "labels"], strict=True):
             path = self.options.folder / f"{self.prefix}{table}.json"
             path.write_text(json.dumps(self.rows[kind]))
-            times = ", ".join(f"epoch_ms({name}) AS {name}" for name in ["ts", "expires"] if name in self.rows[kind][0])
-            database.execute(f"CREATE TABLE {table} AS SELECT * REPLACE ({times}) FROM read_json('{path}')")
+            times = ", ".join(
+                f"epoch_ms({name}) AS {name}"
+                for name in ["ts", "expires"]
+                if name in self.rows[kind][0]
+            )
+            database.execute(
+                f"CREATE TABLE {table} AS SELECT * REPLACE ({times}) FROM read_json('{path}')"
+            )
         return database.execute(MACROS)
 
 
 def pull(server: Server, query: str) -> list[Any]:
-    response = fetch(server.url + "/query-stream", {"sql": query}, headers={"Accept": "application/json"})
+    response = fetch(
+        server.url + "/query-stream", {"sql": query}, headers={"Accept": "application/json"}
+    )
     return json.loads(response)[1:]
 
 
 def compare(server: Server, database: duckdb.DuckDBPyConnection, block: str, start: int) -> None:
     name, query = re.search(r"CREATE \w+ (\w+) AS (.*)", block, re.DOTALL).groups()
     result = database.execute(WINDOWS.sub(batch_windows, query.split("-- batch:")[-1]))
-    columns, expected = ", ".join(column[0] for column in result.description), comparable(result.fetchall(), start)
+    columns, expected = (
+        ", ".join(column[0] for column in result.description),
+        comparable(result.fetchall(), start),
+    )
     assert expected, f"{name} has no rows in DuckDB"
 
     def difference() -> str | None:
@@ -150,7 +206,12 @@ def run(options: argparse.Namespace, servers: list[Server]) -> None:
         "ksql.streams.session.timeout.ms": 6000,
         "mainstem.sql.state.retention.ms": 7 * 86_400_000,
     }
-    command = [options.binary, "sql", "server", *(f"--override={name}={value}" for name, value in settings.items())]
+    command = [
+        options.binary,
+        "sql",
+        "server",
+        *(f"--override={name}={value}" for name, value in settings.items()),
+    ]
     for number in range(2):
         servers.append(Server(command, options.folder / f"{prefix}{number}"))
         servers[-1].start()
@@ -177,7 +238,9 @@ def run(options: argparse.Namespace, servers: list[Server]) -> None:
     database = market.database()
     for block in blocks:
         compare(servers[0], database, block, options.start)
-    late = [line for server in servers for line in server.metrics('reason="late"') if line[-2:] != " 0"]
+    late = [
+        line for server in servers for line in server.metrics('reason="late"') if line[-2:] != " 0"
+    ]
     assert not late, late
 
 
@@ -188,9 +251,15 @@ def main() -> None:
     parser.add_argument("folder", type=Path, help="for the state and the logs of the servers")
     parser.add_argument("--queries", type=Path, default=Path(__file__).with_suffix(".sql"))
     parser.add_argument("--seed", type=int, default=SEED)
-    parser.add_argument("--events", type=int, default=500, help="at the start, and before and after each kill")
-    parser.add_argument("--kills", type=int, default=1, help="every second one loses the state on disk")
-    parser.add_argument("--start", type=int, help="the time of the first event in ms, two to six days ago")
+    parser.add_argument(
+        "--events", type=int, default=500, help="at the start, and before and after each kill"
+    )
+    parser.add_argument(
+        "--kills", type=int, default=1, help="every second one loses the state on disk"
+    )
+    parser.add_argument(
+        "--start", type=int, help="the time of the first event in ms, two to six days ago"
+    )
     options = parser.parse_args()
     if options.start is None:
         # Queries read the hour, so the seed chooses it. The date stays recent, or retention would delete the events.

@@ -53,9 +53,7 @@ def after(seconds: int) -> str:
 
 
 def policy(**statement: object) -> str:
-    return json.dumps(
-        {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]}
-    )
+    return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]})
 
 
 class Clouds:
@@ -69,9 +67,9 @@ class Clouds:
         self.lifetime_s, self.is_down = 3600, False
         iam = self.client("iam")
         trust = policy(Action="sts:AssumeRole", Principal={"AWS": "*"})
-        self.role = iam.create_role(RoleName="writer", AssumeRolePolicyDocument=trust)[
-            "Role"
-        ]["Arn"]
+        self.role = iam.create_role(RoleName="writer", AssumeRolePolicyDocument=trust)["Role"][
+            "Arn"
+        ]
         iam.put_role_policy(
             RoleName="writer",
             PolicyName="p",
@@ -84,15 +82,12 @@ class Clouds:
             PolicyDocument=policy(Action="sts:*", Resource="*"),
         )
         self.user = iam.create_access_key(UserName="caller")["AccessKey"]
-        self.session = self.client("sts").assume_role(
-            RoleArn=self.role, RoleSessionName="machine"
-        )["Credentials"]
+        self.session = self.client("sts").assume_role(RoleArn=self.role, RoleSessionName="machine")[
+            "Credentials"
+        ]
         self.s3 = self.client(
             "s3",
-            *(
-                self.session[it]
-                for it in ("AccessKeyId", "SecretAccessKey", "SessionToken")
-            ),
+            *(self.session[it] for it in ("AccessKeyId", "SecretAccessKey", "SessionToken")),
         )
         self.s3.create_bucket(Bucket="data")
         self.s3.put_bucket_policy(
@@ -116,9 +111,7 @@ class Clouds:
         secret: str = "setup",
         token: str | None = None,
     ) -> Any:
-        return boto3.Session(key, secret, token, "us-east-1").client(
-            service, endpoint_url=self.aws
-        )
+        return boto3.Session(key, secret, token, "us-east-1").client(service, endpoint_url=self.aws)
 
     def read(self, key: str) -> bytes | None:
         with contextlib.suppress(self.s3.exceptions.NoSuchKey):
@@ -216,9 +209,7 @@ def writes(
     produce(topic, values)
     worker.create(
         topic,
-        sink
-        | BYTES
-        | {"topics": topic, "topics.dir": topic, "flush.size": str(len(values))},
+        sink | BYTES | {"topics": topic, "topics.dir": topic, "flush.size": str(len(values))},
     )
     until(f"file of {topic}", lambda: read(key_of(topic, 0)), 60)
     assert read(key_of(topic, 0)) == b"".join(it + b"\n" for it in values)
@@ -354,11 +345,7 @@ def each_kind_of_googles_default_credentials(clouds: Clouds) -> None:
         ({"GCE_METADATA_HOST": clouds.host}, ""),
         ({"CLOUDSDK_CONFIG": str(FOLDER)}, ""),
         (
-            {
-                "GOOGLE_APPLICATION_CREDENTIALS": file(
-                    "federation", json.dumps(federation)
-                )
-            },
+            {"GOOGLE_APPLICATION_CREDENTIALS": file("federation", json.dumps(federation))},
             "",
         ),
         (
@@ -431,9 +418,7 @@ def files_go_to_azure_and_back(clouds: Clouds) -> None:
             worker,
             sink | {"azblob.account.key": key, "azblob.container.name": "missing"},
         )
-        assert "Authorization" in sink_errors(
-            worker, sink | {"azblob.account.key": "d3Jvbmc="}
-        )
+        assert "Authorization" in sink_errors(worker, sink | {"azblob.account.key": "d3Jvbmc="})
 
 
 def main() -> None:

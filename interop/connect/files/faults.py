@@ -36,25 +36,38 @@ GROUP = {
 def group(name: str) -> Settings:
     settings = GROUP | {"group.id": name}
     for kind in ("config", "offset", "status"):
-        settings |= {f"{kind}.storage.topic": f"{name}-{kind}", f"{kind}.storage.replication.factor": "1"}
+        settings |= {
+            f"{kind}.storage.topic": f"{name}-{kind}",
+            f"{kind}.storage.replication.factor": "1",
+        }
     return settings
 
 
 class Pipeline:
     """Numbered rows go from CSV files through a topic into Parquet files, which the clock cuts."""
 
-    def __init__(self, worker: Worker, store: Folder, name: str, endpoint: str | None = None) -> None:
+    def __init__(
+        self, worker: Worker, store: Folder, name: str, endpoint: str | None = None
+    ) -> None:
         self.store, self.topic, self.written = store, f"{name}-{store.name}", 0
         self.files: dict[str, list[int]] = {}
         topics.create(self.topic, PARTITIONS)
         self.write()
         reading = source(store, self.topic) | {"tasks.max": "2", "file_reader.batch_size": "7"}
-        writing = store.sink | {"topics": self.topic, "tasks.max": "2", "format.class": "ParquetFormat"}
+        writing = store.sink | {
+            "topics": self.topic,
+            "tasks.max": "2",
+            "format.class": "ParquetFormat",
+        }
         writing |= {"flush.size": "1000", "rotate.schedule.interval.ms": "700"}
         writing |= {"partitioner.class": "FieldPartitioner", "partition.field.name": "odd"}
         if endpoint:
             reading["policy.fs.fs.s3a.endpoint"] = writing["store.url"] = endpoint
-        short = {"errors.retry.delay.max.ms": "1000", "errors.restart.delay.ms": "500", "errors.restart.delay.max.ms": "1000"}
+        short = {
+            "errors.retry.delay.max.ms": "1000",
+            "errors.restart.delay.ms": "500",
+            "errors.restart.delay.max.ms": "1000",
+        }
         worker.create(f"{self.topic}-source", reading | short)
         worker.create(f"{self.topic}-sink", writing | short)
 
@@ -71,18 +84,29 @@ class Pipeline:
 
     def stored(self) -> list[int]:
         for path in set(self.store.paths(f"topics/{self.topic}")) - set(self.files):
-            self.files[path] = [int(n) for n in pq.ParquetFile(io.BytesIO(self.store.get(path))).read()["n"].to_pylist()]
+            self.files[path] = [
+                int(n)
+                for n in pq.ParquetFile(io.BytesIO(self.store.get(path))).read()["n"].to_pylist()
+            ]
         return sorted(n for numbers in self.files.values() for n in numbers)
 
     def judge(self) -> None:
         until(f"end of {self.topic}", lambda: len(set(self.stored())) == self.written)
         self.files.clear()
-        assert self.stored() == list(range(self.written)), f"{self.topic}: {len(self.stored())} of {self.written} rows"
-        print(f"figure: {self.topic}: {self.written} rows in {len(self.files)} files, each once", file=sys.stderr)
+        assert self.stored() == list(range(self.written)), (
+            f"{self.topic}: {len(self.stored())} of {self.written} rows"
+        )
+        print(
+            f"figure: {self.topic}: {self.written} rows in {len(self.files)} files, each once",
+            file=sys.stderr,
+        )
 
 
 def ten_kills_and_a_freeze(folder: Path, stores: list[Folder]) -> None:
-    with Worker(folder / "first", group("files")) as first, Worker(folder / "second", group("files")) as second:
+    with (
+        Worker(folder / "first", group("files")) as first,
+        Worker(folder / "second", group("files")) as second,
+    ):
         pipelines = [Pipeline(first, store, "kills") for store in stores]
 
         def work() -> None:
@@ -93,7 +117,9 @@ def ten_kills_and_a_freeze(folder: Path, stores: list[Folder]) -> None:
                 for pipeline in pipelines:
                     pipeline.write()
                 time.sleep(0.5)
-                return all(len(it.stored()) >= goal for it, goal in zip(pipelines, goals, strict=True))
+                return all(
+                    len(it.stored()) >= goal for it, goal in zip(pipelines, goals, strict=True)
+                )
 
             until("progress", has_passed)
 
@@ -118,7 +144,9 @@ def an_outage_of_s3(worker: Worker, store: S3) -> None:
         pipeline.write()
         pipeline.produce()
         for name in names:
-            until(f"503 in the status of {name}", lambda name=name: "503" in str(worker.tasks(name)))
+            until(
+                f"503 in the status of {name}", lambda name=name: "503" in str(worker.tasks(name))
+            )
         until("retries", lambda: proxy.refused > 100)
         assert all(task["state"] == "RUNNING" for name in names for task in worker.tasks(name))
         proxy.is_down = False
@@ -136,7 +164,11 @@ def a_silent_s3_shows_in_the_status(worker: Worker, store: S3) -> None:
         pipeline.judge()
         proxy.is_silent = True
         pipeline.produce()
-        until("silence in the status", lambda: all("waits_for" in str(worker.tasks(it)) for it in names), 30)
+        until(
+            "silence in the status",
+            lambda: all("waits_for" in str(worker.tasks(it)) for it in names),
+            30,
+        )
         proxy.is_silent = False
         pipeline.write()
         pipeline.judge()
@@ -154,7 +186,10 @@ def an_open_file_is_not_deleted(worker: Worker, hdfs: Hdfs) -> None:
         yield b"2\n"
 
     topics.create("open")
-    worker.create("open", source(hdfs, "open") | PLAIN_JSON | {"policy.cleanup": "delete", "file.settle.ms": "0"})
+    worker.create(
+        "open",
+        source(hdfs, "open") | PLAIN_JSON | {"policy.cleanup": "delete", "file.settle.ms": "0"},
+    )
     _, answer = hdfs.call("PUT", "open/a.csv", "CREATE&noredirect=true")
     assert http("PUT", json.loads(answer)["Location"], slowly())[0] == 201
     until("cleanup", lambda: not hdfs.paths("open"))
@@ -167,7 +202,9 @@ def the_blocks_of_an_open_file_tear_no_row(worker: Worker, hdfs: Hdfs) -> None:
 
     def slowly() -> Iterator[bytes]:
         yield "\n".join(["n", *rows[:-1], ""]).encode()
-        until("end of the first block", lambda: "may still be written" in str(worker.tasks("blocks")))
+        until(
+            "end of the first block", lambda: "may still be written" in str(worker.tasks("blocks"))
+        )
         yield rows[-1].encode()
 
     topics.create("blocks")
@@ -208,28 +245,52 @@ def a_large_file(folder: Path, store: Folder, s3: S3) -> None:
     with (store.root / "large/rows.csv").open("w") as file:
         file.write("n,text\n")
         file.writelines(f"{n:010},{n:01012}\n" for n in range(rows))
-    measure(folder, "large", source(store, "large") | {"producer.override.compression.type": "lz4"}, rows)
+    measure(
+        folder,
+        "large",
+        source(store, "large") | {"producer.override.compression.type": "lz4"},
+        rows,
+    )
     (store.root / "large/rows.csv").unlink()
     size = min(rows, 200 * 1024)
     with Worker(folder / "large-sink", {}) as worker:
-        sink = {"topics": "large", "format.class": "CsvFormat", "flush.size": str(size), "s3.part.size": str(8 << 20)}
+        sink = {
+            "topics": "large",
+            "format.class": "CsvFormat",
+            "flush.size": str(size),
+            "s3.part.size": str(8 << 20),
+        }
         worker.create("large", s3.sink | PLAIN_JSON | sink)
         until("large object", lambda: s3.paths("topics/large"), 900)
         check_memory(worker, f"{size} rows in one object")
     path = s3.paths("topics/large")[0]
     assert s3.get(path).splitlines()[1:] == [b"%010d,%01012d" % (n, n) for n in range(size)]
-    measure(folder, "large-again", source(s3, "large-again") | {"fs.uris": f"{s3.uri}/{path}"}, size)
+    measure(
+        folder, "large-again", source(s3, "large-again") | {"fs.uris": f"{s3.uri}/{path}"}, size
+    )
 
 
 def many_open_parquet_files(folder: Path, store: Folder) -> None:
     """Twelve partitions have 499 open files each, with more rows than fit into the memory of the task."""
     rows, cells = 60_000, {f"c{n}": "x" * 100 for n in range(30)}
-    schema = {"type": "struct", "fields": [{"field": it, "type": "string"} for it in ("shop", *cells)]}
+    schema = {
+        "type": "struct",
+        "fields": [{"field": it, "type": "string"} for it in ("shop", *cells)],
+    }
     topics.create("shops", 12)
-    topics.produce("shops", (json.dumps({"shop": str(n % 499)} | cells).encode() for n in range(rows)), 12)
-    sink = store.sink | {"topics": "shops", "format.class": "ParquetFormat", "flush.size": str(rows // 12)}
+    topics.produce(
+        "shops", (json.dumps({"shop": str(n % 499)} | cells).encode() for n in range(rows)), 12
+    )
+    sink = store.sink | {
+        "topics": "shops",
+        "format.class": "ParquetFormat",
+        "flush.size": str(rows // 12),
+    }
     sink |= {"partitioner.class": "FieldPartitioner", "partition.field.name": "shop"}
-    sink |= {"value.converter": PLAIN_JSON["value.converter"], "value.converter.schema.content": json.dumps(schema)}
+    sink |= {
+        "value.converter": PLAIN_JSON["value.converter"],
+        "value.converter.schema.content": json.dumps(schema),
+    }
     with Worker(folder / "shops", {}) as worker:
         worker.create("shops", sink)
         until("files", lambda: len(store.paths("topics/shops")) == 12 * 499, 900)
@@ -251,18 +312,49 @@ def hadoop_to_firestore(folder: Path, hdfs: Folder) -> None:
     reading, writing = map(json.loads, re.findall(r"```json\n(.*?)```", page, re.DOTALL)[:2])
     hdfs.put("data/orders/march.csv", rows.encode())
     with firestore(folder / "firestore") as address, Worker(folder / "manual", {}) as worker:
-        reading["config"]["fs.uris"] = reading["config"]["fs.uris"].replace("hdfs://namenode:8020", hdfs.uri)
+        reading["config"]["fs.uris"] = reading["config"]["fs.uris"].replace(
+            "hdfs://namenode:8020", hdfs.uri
+        )
         del writing["config"]["gcp.firebase.credentials.path"]
-        writing["config"] |= {"firestore.url": f"http://{address}", "gcp.firebase.project.id": "manual"}
+        writing["config"] |= {
+            "firestore.url": f"http://{address}",
+            "gcp.firebase.project.id": "manual",
+        }
         for connector in (reading, writing):
             (folder / "connector.json").write_text(json.dumps(connector))
-            command = [os.environ["MAINSTEM_BINARY"], "connect", "create", folder / "connector.json", "--url", worker.url]
+            command = [
+                os.environ["MAINSTEM_BINARY"],
+                "connect",
+                "create",
+                folder / "connector.json",
+                "--url",
+                worker.url,
+            ]
             subprocess.run(command, check=True, stdout=sys.stderr)
         expected = {
-            "1001": {"id": "'1001'", "customer": "'Byron, Ada'", "card": "'****'", "total": "12.5", "origin": "'hadoop'"},
-            "1002": {"id": "'1002'", "customer": "'Alan Turing'", "card": "'****'", "total": "99.0", "origin": "'hadoop'"},
+            "1001": {
+                "id": "'1001'",
+                "customer": "'Byron, Ada'",
+                "card": "'****'",
+                "total": "12.5",
+                "origin": "'hadoop'",
+            },
+            "1002": {
+                "id": "'1002'",
+                "customer": "'Alan Turing'",
+                "card": "'****'",
+                "total": "99.0",
+                "origin": "'hadoop'",
+            },
         }
-        read = [sys.executable, "-B", ROOT / "interop/connect/read_firebase.py", "firestore", address, "manual"]
+        read = [
+            sys.executable,
+            "-B",
+            ROOT / "interop/connect/read_firebase.py",
+            "firestore",
+            address,
+            "manual",
+        ]
         found = {}
 
         def has_both() -> bool:

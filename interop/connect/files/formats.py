@@ -55,7 +55,12 @@ def same(found: list[Row], expected: list[Row]) -> None:
 
 def row(n: int) -> Row:
     """Has each kind of null and empty collection for some `n`."""
-    items = [None, [], [None, {"sku": "a", "sizes": [n, None]}, {"sku": None, "sizes": None}], [{"sku": "", "sizes": []}]]
+    items = [
+        None,
+        [],
+        [None, {"sku": "a", "sizes": [n, None]}, {"sku": None, "sizes": None}],
+        [{"sku": "", "sizes": []}],
+    ]
     return {
         "id": n,
         "name": [f'Zoë "{n}",\n😀', None, ""][n % 3],
@@ -88,10 +93,17 @@ ARROW = pa.schema(
 
 
 def record(name: str, fields: Row) -> Row:
-    return {"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]}
+    return {
+        "type": "record",
+        "name": name,
+        "fields": [{"name": k, "type": v} for k, v in fields.items()],
+    }
 
 
-ITEM = record("Item", {"sku": ["null", "string"], "sizes": ["null", {"type": "array", "items": ["null", "int"]}]})
+ITEM = record(
+    "Item",
+    {"sku": ["null", "string"], "sizes": ["null", {"type": "array", "items": ["null", "int"]}]},
+)
 AVRO = record(
     "Order",
     {
@@ -122,7 +134,9 @@ def avro(codec: str) -> bytes:
 def through_duckdb(content: bytes) -> bytes:
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "in").write_bytes(content)
-        duckdb.connect().execute(f"copy (from read_parquet('{folder}/in')) to '{folder}/out' (format parquet)")
+        duckdb.connect().execute(
+            f"copy (from read_parquet('{folder}/in')) to '{folder}/out' (format parquet)"
+        )
         return Path(folder, "out").read_bytes()
 
 
@@ -131,20 +145,33 @@ def binary_files_of_others(worker: Worker, store: Folder) -> None:
     whole = parquet(table, row_group_size=280, data_page_size=300, write_batch_size=50)
     files = {
         "1.parquet": whole,
-        "2.parquet": parquet(table, compression="zstd", data_page_version="2.0", use_dictionary=False),
+        "2.parquet": parquet(
+            table, compression="zstd", data_page_version="2.0", use_dictionary=False
+        ),
         "3.parquet": parquet(table, compression="gzip", use_deprecated_int96_timestamps=True),
         "4.parquet": parquet(table, compression="lz4", use_compliant_nested_type=False),
         "4-brotli.parquet": parquet(table, compression="brotli"),
         "4-brotli-2.parquet": parquet(table, compression="brotli", data_page_version="2.0"),
         "5 by DuckDB%.parquet": through_duckdb(whole),
-    } | {f"6-{codec}.avro": avro(codec) for codec in ("null", "deflate", "snappy", "zstandard", "bzip2", "xz")}
+    } | {
+        f"6-{codec}.avro": avro(codec)
+        for codec in ("null", "deflate", "snappy", "zstandard", "bzip2", "xz")
+    }
     for name, content in (files | {"0-truncated.parquet": whole[:-100], "_SUCCESS": b"x"}).items():
         store.put(f"{topic}/{name}", content)
     topics.create(topic)
-    worker.create(topic, source(store, topic) | PLAIN_JSON | {"time.precision.mode": "connect", "file.settle.ms": "0"})
+    worker.create(
+        topic,
+        source(store, topic)
+        | PLAIN_JSON
+        | {"time.precision.mode": "connect", "file.settle.ms": "0"},
+    )
     same(values(topic, COUNT * len(files)), [as_json(it) for it in ROWS] * len(files))
     [task] = worker.tasks(topic)
-    assert task["state"] == "RUNNING" and "0-truncated.parquet: the Parquet file has no footer" in task["waits_for"], task
+    assert (
+        task["state"] == "RUNNING"
+        and "0-truncated.parquet: the Parquet file has no footer" in task["waits_for"]
+    ), task
     worker.delete(topic)
 
 
@@ -163,7 +190,11 @@ def rare_types_of_parquet(worker: Worker, store: Folder) -> None:
         "time": (pa.time32("ms"), 1000, 1000),
         "uuid": (pa.uuid(), identifier.bytes, str(identifier)),
         "nothing": (pa.null(), None, None),
-        "matrix": (pa.list_(pa.list_(pa.int16())), [[1, 2], [], None, [3]], [[1, 2], [], None, [3]]),
+        "matrix": (
+            pa.list_(pa.list_(pa.int16())),
+            [[1, 2], [], None, [3]],
+            [[1, 2], [], None, [3]],
+        ),
     }
     table = pa.table({name: pa.array([value], kind) for name, (kind, value, _) in columns.items()})
     store.put(f"{topic}/rare.parquet", parquet(table, store_decimal_as_integer=True))
@@ -174,9 +205,14 @@ def rare_types_of_parquet(worker: Worker, store: Folder) -> None:
 
 
 def text_files_are_read_and_moved(worker: Worker, store: Folder) -> None:
-    topic, rows = (f"text-{store.name}", [{"id": str(n), "name": f'Zoë "{n}";\n😀'} for n in range(50)])
+    topic, rows = (
+        f"text-{store.name}",
+        [{"id": str(n), "name": f'Zoë "{n}";\n😀'} for n in range(50)],
+    )
     table = io.StringIO()
-    csv.writer(table, delimiter=";").writerows([["Customers"], [], ["id", "name"], *(it.values() for it in rows)])
+    csv.writer(table, delimiter=";").writerows(
+        [["Customers"], [], ["id", "name"], *(it.values() for it in rows)]
+    )
     files = {
         "1.csv": table.getvalue().encode("utf-8-sig"),
         "2.csv.gz": gzip.compress(table.getvalue().encode("utf-16")),
@@ -187,7 +223,11 @@ def text_files_are_read_and_moved(worker: Worker, store: Folder) -> None:
     for name, content in files.items():
         store.put(f"{topic}/{name}", content)
     topics.create(topic)
-    cleanup = {"policy.cleanup": "move", "policy.cleanup.move": f"{store.uri}/done-{topic}", "file.settle.ms": "200"}
+    cleanup = {
+        "policy.cleanup": "move",
+        "policy.cleanup.move": f"{store.uri}/done-{topic}",
+        "file.settle.ms": "200",
+    }
     worker.create(topic, source(store, topic) | PLAIN_JSON | cleanup)
     until("cleanup", lambda: not store.paths(topic))
     same(values(topic, 202), rows * 4 + [{"value": "one"}, {"value": "two"}])
@@ -218,27 +258,44 @@ def sinks_write_what_others_read(worker: Worker, store: Folder) -> None:
     store.put(f"{topic}/orders.avro", avro("null"))
     topics.create(topic)
     worker.create(topic, source(store, topic))
-    cells = [{"id": str(it["id"]), "name": it["name"] or "", "price": str(it["price"] or "")} for it in ROWS]
+    cells = [
+        {"id": str(it["id"]), "name": it["name"] or "", "price": str(it["price"] or "")}
+        for it in ROWS
+    ]
     zipped = {"s3.compression.type" if store.name == "s3" else "compression.type": "gzip"}
     cases = {
         "Parquet": ({}, read_parquet, ROWS),
         "Avro": ({"avro.codec": "snappy"}, lambda it: list(fastavro.reader(io.BytesIO(it))), ROWS),
-        "Json": (zipped | {"json.decimal.format": "NUMERIC"}, read_json, [as_json(it) for it in ROWS]),
+        "Json": (
+            zipped | {"json.decimal.format": "NUMERIC"},
+            read_json,
+            [as_json(it) for it in ROWS],
+        ),
         "Csv": ({}, read_csv, [it | {"at": "2024-02-29T12:30:01.25Z"} for it in cells]),
     }
-    common = {kind: {"format.class": f"{kind}Format", "topics.dir": f"{topic}-{kind}"} for kind in cases}
+    common = {
+        kind: {"format.class": f"{kind}Format", "topics.dir": f"{topic}-{kind}"} for kind in cases
+    }
     for kind, (settings, _, _) in cases.items():
-        worker.create(f"{topic}-{kind}", store.sink | common[kind] | settings | {"topics": topic, "flush.size": "300"})
+        worker.create(
+            f"{topic}-{kind}",
+            store.sink | common[kind] | settings | {"topics": topic, "flush.size": "300"},
+        )
     for kind, (_, read, expected) in cases.items():
         until(f"files of {kind}", lambda kind=kind: len(store.paths(f"{topic}-{kind}")) == 2)
         paths = store.paths(f"{topic}-{kind}")
-        assert paths[1].startswith(f"{topic}-{kind}/{topic}/partition=0/{topic}+0+0000000300"), paths
+        assert paths[1].startswith(f"{topic}-{kind}/{topic}/partition=0/{topic}+0+0000000300"), (
+            paths
+        )
         same([it for path in paths for it in read(store.get(path))], expected)
         worker.delete(f"{topic}-{kind}")
     for kind in ("Parquet", "Avro", "Json"):
         name = f"{topic}-{kind}-restored"
         topics.create(name)
-        rename = {"transforms": "r", "transforms.r.type": "org.apache.kafka.connect.transforms.RegexRouter"}
+        rename = {
+            "transforms": "r",
+            "transforms.r.type": "org.apache.kafka.connect.transforms.RegexRouter",
+        }
         rename |= {"transforms.r.regex": topic, "transforms.r.replacement": name}
         worker.create(name, store.restore | common[kind] | PLAIN_JSON | rename)
         same(values(name, COUNT), [as_json(it) for it in ROWS])
@@ -256,14 +313,26 @@ def spooldir(worker: Worker, store: Folder) -> None:
         store.put(f"{topic}/in/a.txt", bad)
         store.put(f"{topic}/in/b.txt", good)
         topics.create(topic)
-        settings |= {f"{key}.path": f"{store.root}/{topic}/{key[:2]}" for key in ("input", "finished", "error")}
-        settings |= {"connector.class": f"SpoolDir{kind}SourceConnector", "topic": topic, "file.settle.ms": "0"}
+        settings |= {
+            f"{key}.path": f"{store.root}/{topic}/{key[:2]}"
+            for key in ("input", "finished", "error")
+        }
+        settings |= {
+            "connector.class": f"SpoolDir{kind}SourceConnector",
+            "topic": topic,
+            "file.settle.ms": "0",
+        }
         settings |= {"input.file.pattern": r".*\.txt", "schema.generation.enabled": "true"}
         worker.create(topic, settings | PLAIN_JSON | {"schema.generation.key.fields": "id"})
     for topic in (f"spool-{kind}" for kind in cases):
-        until("cleanup", lambda topic=topic: store.paths(topic) == [f"{topic}/er/a.txt", f"{topic}/fi/b.txt"])
+        until(
+            "cleanup",
+            lambda topic=topic: store.paths(topic) == [f"{topic}/er/a.txt", f"{topic}/fi/b.txt"],
+        )
         [message] = topics.consume(topic, 1)
-        assert (message.key(), message.value()) == (b"Struct{id=1}", b'{"id":"1","name":"Ada"}'), message.value()
+        assert (message.key(), message.value()) == (b"Struct{id=1}", b'{"id":"1","name":"Ada"}'), (
+            message.value()
+        )
         assert dict(message.headers())["file.name"] == b"b.txt"
         worker.delete(topic)
 
@@ -276,7 +345,9 @@ def wrong_keys_and_buckets_are_named(worker: Worker, store: Folder) -> None:
         (source(store, "t") | {"policy.fs.fs.s3a.access.key": "unknown"}, b"InvalidAccessKeyId"),
     ]:
         body = worker.validate(config)
-        assert reason in body and b"expired-secret" not in body, [it["value"] for it in json.loads(body)["configs"]]
+        assert reason in body and b"expired-secret" not in body, [
+            it["value"] for it in json.loads(body)["configs"]
+        ]
 
 
 def any_key_works_or_is_named(worker: Worker, store: Folder) -> None:
@@ -286,7 +357,10 @@ def any_key_works_or_is_named(worker: Worker, store: Folder) -> None:
         store.put(f"{topic}/{name}", f'name\n"{name}"\n'.encode())
     topics.create(topic)
     worker.create(topic, source(store, topic))
-    worker.create(f"{topic}-sink", store.sink | {"topics": topic, "format.class": "JsonFormat", "flush.size": "3"})
+    worker.create(
+        f"{topic}-sink",
+        store.sink | {"topics": topic, "format.class": "JsonFormat", "flush.size": "3"},
+    )
     until("file of the sink", lambda: store.paths(f"topics/{topic}"))
     [path] = store.paths(f"topics/{topic}")
     assert [json.loads(line)["name"] for line in store.get(path).splitlines()] == sorted(good)

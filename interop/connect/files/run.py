@@ -20,8 +20,16 @@ from servers import Folder, Worker, mini_dfs, seaweedfs
 
 from suitekit.checks import run_check
 
-ON_EACH_STORE = [formats.binary_files_of_others, formats.text_files_are_read_and_moved, formats.sinks_write_what_others_read]
-ON_S3 = [tables.a_role_that_may_only_write, formats.wrong_keys_and_buckets_are_named, formats.any_key_works_or_is_named]
+ON_EACH_STORE = [
+    formats.binary_files_of_others,
+    formats.text_files_are_read_and_moved,
+    formats.sinks_write_what_others_read,
+]
+ON_S3 = [
+    tables.a_role_that_may_only_write,
+    formats.wrong_keys_and_buckets_are_named,
+    formats.any_key_works_or_is_named,
+]
 ON_A_FOLDER = [
     formats.rare_types_of_parquet,
     formats.spooldir,

@@ -38,7 +38,9 @@ class Worker(contextlib.ExitStack):
             "key.converter": "org.apache.kafka.connect.storage.StringConverter",
             "value.converter": "org.apache.kafka.connect.json.JsonConverter",
         }
-        (folder / "worker.properties").write_text("".join(f"{k}={v}\n" for k, v in (common | settings).items()))
+        (folder / "worker.properties").write_text(
+            "".join(f"{k}={v}\n" for k, v in (common | settings).items())
+        )
         self.restart()
 
     def restart(self) -> None:
@@ -54,7 +56,9 @@ class Worker(contextlib.ExitStack):
 
     def create(self, name: str, config: Settings) -> None:
         def is_created() -> bool:
-            status, body = http("PUT", f"{self.url}/connectors/{name}/config", json.dumps(config).encode())
+            status, body = http(
+                "PUT", f"{self.url}/connectors/{name}/config", json.dumps(config).encode()
+            )
             assert status in (200, 201, 409), body
             return status != 409
 
@@ -79,8 +83,14 @@ class Folder:
         self.root = root
         self.uri = f"file://{root}"
         self.source: Settings = {}
-        self.sink = {"connector.class": "io.confluent.connect.hdfs.HdfsSinkConnector", "store.url": self.uri}
-        self.restore = self.sink | {"connector.class": "Hdfs2SourceConnector", "hdfs.poll.interval.ms": "200"}
+        self.sink = {
+            "connector.class": "io.confluent.connect.hdfs.HdfsSinkConnector",
+            "store.url": self.uri,
+        }
+        self.restore = self.sink | {
+            "connector.class": "Hdfs2SourceConnector",
+            "hdfs.poll.interval.ms": "200",
+        }
 
     def put(self, path: str, content: bytes) -> None:
         (self.root / path).parent.mkdir(parents=True, exist_ok=True)
@@ -91,7 +101,9 @@ class Folder:
         return (self.root / path).read_bytes()
 
     def paths(self, folder: str) -> list[str]:
-        return sorted(str(it.relative_to(self.root)) for it in (self.root / folder).rglob("*") if it.is_file())
+        return sorted(
+            str(it.relative_to(self.root)) for it in (self.root / folder).rglob("*") if it.is_file()
+        )
 
 
 class S3(Folder):
@@ -103,7 +115,11 @@ class S3(Folder):
         self.port, self.uri = port, "s3a://data"
         url = f"http://127.0.0.1:{port}"
         self.client = boto3.client(
-            "s3", "us-east-1", endpoint_url=url, aws_access_key_id=ACCESS_KEY, aws_secret_access_key=SECRET_KEY
+            "s3",
+            "us-east-1",
+            endpoint_url=url,
+            aws_access_key_id=ACCESS_KEY,
+            aws_secret_access_key=SECRET_KEY,
         )
         self.source = {
             "policy.fs.fs.s3a.endpoint": url,
@@ -117,7 +133,10 @@ class S3(Folder):
             "aws.access.key.id": ACCESS_KEY,
             "aws.secret.access.key": SECRET_KEY,
         }
-        self.restore = self.sink | {"connector.class": "S3SourceConnector", "s3.poll.interval.ms": "200"}
+        self.restore = self.sink | {
+            "connector.class": "S3SourceConnector",
+            "s3.poll.interval.ms": "200",
+        }
 
     def put(self, path: str, content: bytes) -> None:
         self.client.put_object(Bucket="data", Key=path, Body=content)
@@ -126,7 +145,9 @@ class S3(Folder):
         return self.client.get_object(Bucket="data", Key=path)["Body"].read()
 
     def paths(self, folder: str) -> list[str]:
-        pages = self.client.get_paginator("list_objects_v2").paginate(Bucket="data", Prefix=f"{folder}/")
+        pages = self.client.get_paginator("list_objects_v2").paginate(
+            Bucket="data", Prefix=f"{folder}/"
+        )
         return sorted(it["Key"] for page in pages for it in page.get("Contents", []))
 
 
@@ -134,14 +155,40 @@ class S3(Folder):
 def seaweedfs(folder: Path, catalog_port: int = 0) -> Iterator[S3]:
     folder.mkdir(parents=True)
     credentials = [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]
-    identity = {"name": "tester", "credentials": credentials, "actions": ["Admin", "Read", "Write", "List"]}
-    writer = {"name": "writer", "credentials": [{"accessKey": "writer", "secretKey": SECRET_KEY}], "actions": ["Write"]}
+    identity = {
+        "name": "tester",
+        "credentials": credentials,
+        "actions": ["Admin", "Read", "Write", "List"],
+    }
+    writer = {
+        "name": "writer",
+        "credentials": [{"accessKey": "writer", "secretKey": SECRET_KEY}],
+        "actions": ["Write"],
+    }
     (folder / "keys.json").write_text(json.dumps({"identities": [identity, writer]}))
-    names = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
+    names = [
+        f"{part}.port{kind}"
+        for part in ("s3", "master", "volume", "filer")
+        for kind in ("", ".grpc")
+    ]
     ports = free_ports(len(names))
-    command = [os.environ["SEAWEEDFS"], "server", "-dir=.", "-ip=127.0.0.1", "-s3", "-s3.config=keys.json"]
-    command += [f"-s3.port.iceberg={catalog_port}", "-master.volumeSizeLimitMB=1024", "-volume.max=50", "-master.telemetry=false"]
-    with running(command + [f"-{name}={port}" for name, port in zip(names, ports, strict=True)], folder):
+    command = [
+        os.environ["SEAWEEDFS"],
+        "server",
+        "-dir=.",
+        "-ip=127.0.0.1",
+        "-s3",
+        "-s3.config=keys.json",
+    ]
+    command += [
+        f"-s3.port.iceberg={catalog_port}",
+        "-master.volumeSizeLimitMB=1024",
+        "-volume.max=50",
+        "-master.telemetry=false",
+    ]
+    with running(
+        command + [f"-{name}={port}" for name, port in zip(names, ports, strict=True)], folder
+    ):
         until("S3", lambda: http("GET", f"http://127.0.0.1:{ports[0]}")[0])
         store = S3(ports[0])
         store.client.create_bucket(Bucket="data")
@@ -153,21 +200,42 @@ class Hdfs(Folder):
     name = "hdfs"
 
     def __init__(self, port: int, http_port: int, key_provider: str) -> None:
-        self.uri, self.http_port, self.key_provider = (f"hdfs://127.0.0.1:{port}", http_port, key_provider)
+        self.uri, self.http_port, self.key_provider = (
+            f"hdfs://127.0.0.1:{port}",
+            http_port,
+            key_provider,
+        )
         self.source = {}
-        self.sink = {"connector.class": "io.confluent.connect.hdfs3.Hdfs3SinkConnector", "store.url": self.uri}
-        self.restore = self.sink | {"connector.class": "Hdfs3SourceConnector", "hdfs.poll.interval.ms": "200"}
+        self.sink = {
+            "connector.class": "io.confluent.connect.hdfs3.Hdfs3SinkConnector",
+            "store.url": self.uri,
+        }
+        self.restore = self.sink | {
+            "connector.class": "Hdfs3SourceConnector",
+            "hdfs.poll.interval.ms": "200",
+        }
 
-    def call(self, method: str, path: str, operation: str, body: bytes | None = None) -> tuple[int, bytes]:
+    def call(
+        self, method: str, path: str, operation: str, body: bytes | None = None
+    ) -> tuple[int, bytes]:
         user = Path("/proc/self").owner()
         path = urllib.parse.quote(path)
-        return http(method, f"http://127.0.0.1:{self.http_port}/webhdfs/v1/{path}?user.name={user}&op={operation}", body)
+        return http(
+            method,
+            f"http://127.0.0.1:{self.http_port}/webhdfs/v1/{path}?user.name={user}&op={operation}",
+            body,
+        )
 
     def put(self, path: str, content: bytes) -> None:
         """Writes under the name that `hdfs dfs -put` uses, and renames."""
         _, answer = self.call("PUT", f"{path}._COPYING_", "CREATE&noredirect=true")
         assert http("PUT", json.loads(answer)["Location"], content)[0] == 201
-        assert self.call("PUT", f"{path}._COPYING_", f"RENAME&destination=/{urllib.parse.quote(path)}")[0] == 200
+        assert (
+            self.call(
+                "PUT", f"{path}._COPYING_", f"RENAME&destination=/{urllib.parse.quote(path)}"
+            )[0]
+            == 200
+        )
 
     def get(self, path: str) -> bytes:
         return self.call("GET", path, "OPEN")[1]
@@ -193,9 +261,17 @@ class KeyServer(BaseHTTPRequestHandler):
             }
 
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        answer: object = {"name": "key", "cipher": "AES/CTR/NoPadding", "length": 128, "created": 2**40, "versions": 1}
+        answer: object = {
+            "name": "key",
+            "cipher": "AES/CTR/NoPadding",
+            "length": 128,
+            "created": 2**40,
+            "versions": 1,
+        }
         if "eek_op=generate" in self.path:
-            answer = [{"versionName": "key@0", "iv": "A" * 22, "encryptedKeyVersion": key("EEK", b"e")}] * 100
+            answer = [
+                {"versionName": "key@0", "iv": "A" * 22, "encryptedKeyVersion": key("EEK", b"e")}
+            ] * 100
         elif "eek_op=decrypt" in self.path:
             answer = key("EK", b"\xfb")
         self.send_response_only(200)
@@ -210,7 +286,12 @@ class KeyServer(BaseHTTPRequestHandler):
 def mini_dfs(folder: Path) -> Iterator[Hdfs]:
     port, http_port = free_ports(2)
     command = [*JAVA, f"-Dtest.build.data={folder}", "-cp", os.environ["HADOOP_CLASSES"]]
-    command += ["org.apache.hadoop.test.MiniDFSClusterManager", "-format", "-writeDetails", "details.json"]
+    command += [
+        "org.apache.hadoop.test.MiniDFSClusterManager",
+        "-format",
+        "-writeDetails",
+        "details.json",
+    ]
     keys = ThreadingHTTPServer(("127.0.0.1", 0), KeyServer)
     threading.Thread(target=keys.serve_forever, daemon=True).start()
     key_provider = f"kms://http@127.0.0.1:{keys.server_port}/kms"
@@ -224,7 +305,17 @@ def mini_dfs(folder: Path) -> Iterator[Hdfs]:
 def firestore(folder: Path) -> Iterator[str]:
     [port] = free_ports(1)
     main = "com.google.cloud.datastore.emulator.firestore.CloudFirestore"
-    with running([*JAVA, "-cp", os.environ["FIRESTORE_EMULATOR_JAR"], main, "--host=127.0.0.1", f"--port={port}"], folder):
+    with running(
+        [
+            *JAVA,
+            "-cp",
+            os.environ["FIRESTORE_EMULATOR_JAR"],
+            main,
+            "--host=127.0.0.1",
+            f"--port={port}",
+        ],
+        folder,
+    ):
         until("Firestore's emulator", lambda: http("GET", f"http://127.0.0.1:{port}")[0])
         yield f"127.0.0.1:{port}"
 
@@ -241,7 +332,10 @@ class Proxy(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def finish_request(self, request: socket.socket, client_address: object) -> None:
-        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as server:
+        with (
+            contextlib.suppress(OSError),
+            socket.create_connection(("127.0.0.1", self.port)) as server,
+        ):
             while True:
                 sender = select.select([request, server], [], [])[0][0]
                 if not (data := sender.recv(1 << 16)):
@@ -249,6 +343,8 @@ class Proxy(socketserver.ThreadingTCPServer):
                 until("end of the silence", lambda: not self.is_silent)
                 if self.is_down:
                     self.refused += 1
-                    request.sendall(b"HTTP/1.1 503 Slow Down\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+                    request.sendall(
+                        b"HTTP/1.1 503 Slow Down\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+                    )
                     return
                 (server if sender is request else request).sendall(data)

@@ -26,7 +26,9 @@ def produce(topic: str, values: Iterable[bytes], partitions: int = 1) -> None:
 
 def consume(topic: str, count: int, partitions: int = 1) -> list[Message]:
     """Waits for so many committed records, and returns them with all that follow at once."""
-    consumer = Consumer(CLIENT | {"group.id": "judge", "enable.auto.commit": False, "fetch.wait.max.ms": 50})
+    consumer = Consumer(
+        CLIENT | {"group.id": "judge", "enable.auto.commit": False, "fetch.wait.max.ms": 50}
+    )
     consumer.assign([TopicPartition(topic, partition, 0) for partition in range(partitions)])
     messages, deadline = [], time.monotonic() + TIMEOUT_S
     while (more := consumer.consume(10_000, 0.15)) or len(messages) < count:
@@ -38,9 +40,13 @@ def consume(topic: str, count: int, partitions: int = 1) -> list[Message]:
 
 def await_records(topic: str, count: int) -> None:
     """Returns as soon as there are so many committed records."""
-    consumer = Consumer(CLIENT | {"group.id": "judge", "enable.auto.commit": False, "fetch.wait.max.ms": 10})
+    consumer = Consumer(
+        CLIENT | {"group.id": "judge", "enable.auto.commit": False, "fetch.wait.max.ms": 10}
+    )
     consumer.assign([TopicPartition(topic, 0, 0)])
-    assert len(consumer.consume(count, TIMEOUT_S)) == count, f"{topic} has fewer than {count} records"
+    assert len(consumer.consume(count, TIMEOUT_S)) == count, (
+        f"{topic} has fewer than {count} records"
+    )
     consumer.close()
 
 

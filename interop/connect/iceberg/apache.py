@@ -45,7 +45,10 @@ def standalone(
         "iceberg.catalog.warehouse": f"file://{folder}",
         "iceberg.tables.auto-create-enabled": "true",
     }
-    files = {f"{index}.properties": it for index, it in enumerate([worker, *(common | sink for sink in sinks)])}
+    files = {
+        f"{index}.properties": it
+        for index, it in enumerate([worker, *(common | sink for sink in sinks)])
+    }
     folder.mkdir()
     for name, settings in files.items():
         (folder / name).write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
@@ -61,12 +64,20 @@ def transforms(**chain: Settings) -> Settings:
 
 
 def struct(**fields: str | Fields) -> Fields:
-    parts = [{"field": name} | ({"type": it} if isinstance(it, str) else it) for name, it in fields.items()]
+    parts = [
+        {"field": name} | ({"type": it} if isinstance(it, str) else it)
+        for name, it in fields.items()
+    ]
     return {"type": "struct", "optional": True, "fields": parts}
 
 
 def logical(kind: str, name: str, **parameters: str) -> Fields:
-    return {"type": kind, "name": f"org.apache.kafka.connect.data.{name}", "version": 1, "parameters": parameters}
+    return {
+        "type": kind,
+        "name": f"org.apache.kafka.connect.data.{name}",
+        "version": 1,
+        "parameters": parameters,
+    }
 
 
 ROW = struct(
@@ -89,9 +100,16 @@ VALUES = {
     "labels": {"a": {"n": 1}},
     "token": "00112233-4455-6677-8899-aabbccddeeff",
 }
-ENVELOPE = struct(before=ROW, after=ROW, op="string", ts_ms="int64", source=struct(db="string", table="string"))
+ENVELOPE = struct(
+    before=ROW, after=ROW, op="string", ts_ms="int64", source=struct(db="string", table="string")
+)
 EVENTS = [
-    {"before" if op == "d" else "after": VALUES | {"id": index}, "op": op, "ts_ms": 5, "source": {"db": "d", "table": "t"}}
+    {
+        "before" if op == "d" else "after": VALUES | {"id": index},
+        "op": op,
+        "ts_ms": 5,
+        "source": {"db": "d", "table": "t"},
+    }
     for index, op in enumerate("crud")
 ]
 DOCUMENT = {
@@ -132,26 +150,39 @@ CASES = {
     ),
     "dms": (
         [
-            {"data": {"id": index, f"odd name-{op}": {"a": [0.5]}, "empty": {}}, "metadata": DMS | {"operation": op}}
+            {
+                "data": {"id": index, f"odd name-{op}": {"a": [0.5]}, "empty": {}},
+                "metadata": DMS | {"operation": op},
+            }
             for index, op in enumerate(["load", "update", "delete"])
         ],
         transforms(DmsTransform={}),
     ),
     "maps": ([DOCUMENT], transforms(JsonToMapTransform={}) | {"value.converter": STRING}),
-    "root": ([DOCUMENT], transforms(JsonToMapTransform={"json.root": "true"}) | {"value.converter": STRING}),
+    "root": (
+        [DOCUMENT],
+        transforms(JsonToMapTransform={"json.root": "true"}) | {"value.converter": STRING},
+    ),
 }
 
 
 def describe(folder: Path) -> Fields:
     """Returns what must be the same in both tables. The order of columns, and their ids, may differ."""
-    newest = max(folder.glob("metadata/v*.metadata.json"), key=lambda it: (len(it.name), it.name), default=None)
+    newest = max(
+        folder.glob("metadata/v*.metadata.json"),
+        key=lambda it: (len(it.name), it.name),
+        default=None,
+    )
     if not newest:
         return {"rows": []}
     table = StaticTable.from_metadata(str(newest))
     fields = {name: table.schema().find_field(name) for name in index_by_name(table.schema())}
     return {
         "rows": sorted(plain(table.scan().to_arrow().to_pylist()), key=lambda row: row.get("id")),
-        "columns": {name: (it.required, it.field_type.is_primitive and it.field_type) for name, it in fields.items()},
+        "columns": {
+            name: (it.required, it.field_type.is_primitive and it.field_type)
+            for name, it in fields.items()
+        },
         "spec": [(it.name, it.transform) for it in table.spec().fields],
         "partitions": {repr(it.file.partition) for it in table.scan().plan_files()},
     }
@@ -167,14 +198,21 @@ def both_sinks_write_the_same_tables(stage: Stage) -> None:
     }
     for side, command in [("ours", OURS), ("apache", [*JAVA, *MAIN])]:
         sinks = [
-            common | own | {"name": f"{side}-{name}", "topics": name, "iceberg.tables": f"db.{name}"}
+            common
+            | own
+            | {"name": f"{side}-{name}", "topics": name, "iceberg.tables": f"db.{name}"}
             for name, (_, own) in CASES.items()
         ]
         with standalone(stage, stage.folder / side, command, sinks):
             for name, (values, _) in CASES.items():
                 table = stage.folder / side / "db" / name
-                until(str(table), lambda table=table, values=values: len(describe(table)["rows"]) >= len(values))
+                until(
+                    str(table),
+                    lambda table=table, values=values: len(describe(table)["rows"]) >= len(values),
+                )
     for name in CASES:
         ours, theirs = (describe(stage.folder / side / "db" / name) for side in ("ours", "apache"))
         for part, wanted in theirs.items():
-            assert ours[part] == wanted, f"the {part} of {name} are\n{ours[part]}, and not\n{wanted}"
+            assert ours[part] == wanted, (
+                f"the {part} of {name} are\n{ours[part]}, and not\n{wanted}"
+            )

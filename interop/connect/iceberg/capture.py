@@ -52,7 +52,9 @@ def postgres() -> Iterator[psycopg.Connection]:
         if user:
             shutil.chown(data, user)
         subprocess.check_output(
-            [f"{POSTGRES}/initdb", "-N", "--locale=C", "-EUTF8", "-Atrust", "-Uada", data], cwd=data, user=user
+            [f"{POSTGRES}/initdb", "-N", "--locale=C", "-EUTF8", "-Atrust", "-Uada", data],
+            cwd=data,
+            user=user,
         )
         command = [
             f"{POSTGRES}/postgres",
@@ -70,7 +72,9 @@ def postgres() -> Iterator[psycopg.Connection]:
         server = start(*command, cwd=data, user=user, stderr=subprocess.DEVNULL)
         try:
             until("PostgreSQL", lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
-            with psycopg.connect(url, autocommit=True, row_factory=dict_row, prepare_threshold=None) as database:
+            with psycopg.connect(
+                url, autocommit=True, row_factory=dict_row, prepare_threshold=None
+            ) as database:
                 yield database
         finally:
             stop(server, signal.SIGQUIT)
@@ -113,10 +117,13 @@ def write_randomly(database: psycopg.Connection, chance: random.Random) -> None:
         }
         # No update sets this, so the log leaves it out.
         large = chance.randbytes(4000).hex() if key % 20 == 0 else None
-        database.execute("INSERT INTO items (id, large) VALUES (%s, %s) ON CONFLICT DO NOTHING", [key, large])
+        database.execute(
+            "INSERT INTO items (id, large) VALUES (%s, %s) ON CONFLICT DO NOTHING", [key, large]
+        )
         assignments = ", ".join(f"{name} = %s" for name in values)
         database.execute(
-            f"UPDATE items SET {assignments} WHERE id = {key}", [it if chance.random() < 0.9 else None for it in values.values()]
+            f"UPDATE items SET {assignments} WHERE id = {key}",
+            [it if chance.random() < 0.9 else None for it in values.values()],
         )
 
 
@@ -126,7 +133,10 @@ def await_marks(stage: Stage, database: psycopg.Connection, step: int) -> None:
         f"INSERT INTO items (id, n) SELECT -i, {step} FROM generate_series(1, 30) i ON CONFLICT (id) DO UPDATE SET n = {step}"
     )
     catalog = catalog_of(stage.worker)
-    until(f"marks of step {step}", lambda: len(ids(catalog, "shop.items", f"id < 0 and n = {step}")) >= 30)
+    until(
+        f"marks of step {step}",
+        lambda: len(ids(catalog, "shop.items", f"id < 0 and n = {step}")) >= 30,
+    )
 
 
 def three_readers_return_the_rows_of_postgres(stage: Stage, steps: int) -> None:
@@ -136,12 +146,25 @@ def three_readers_return_the_rows_of_postgres(stage: Stage, steps: int) -> None:
         database.execute(TABLE)
         write_randomly(database, chance)
         stage.worker.create("shop", source(database, "shop"))
-        options = ["--format=connect-json", "--upsert", "--table=shop.items", "--partition-by=day(seen),bucket(id,2)"]
+        options = [
+            "--format=connect-json",
+            "--upsert",
+            "--table=shop.items",
+            "--partition-by=day(seen),bucket(id,2)",
+        ]
         stage.make_table(
-            "shop.public.items", [*options, "--warehouse", stage.warehouse], {"key.converter.schemas.enable": "false"}
+            "shop.public.items",
+            [*options, "--warehouse", stage.warehouse],
+            {"key.converter.schemas.enable": "false"},
         )
         await_marks(stage, database, 0)
-        changes = dict(zip(sorted(chance.sample(range(1, steps), len(SCHEMA_CHANGES))), SCHEMA_CHANGES, strict=True))
+        changes = dict(
+            zip(
+                sorted(chance.sample(range(1, steps), len(SCHEMA_CHANGES))),
+                SCHEMA_CHANGES,
+                strict=True,
+            )
+        )
         for step in range(1, steps + 1):
             write_randomly(database, chance)
             if step in changes:
@@ -151,7 +174,12 @@ def three_readers_return_the_rows_of_postgres(stage: Stage, steps: int) -> None:
             if step % 10 == 4:
                 stage.restart_broker()
             await_marks(stage, database, step)
-        compare(stage.worker, "shop.items", FILTERS, lambda it: database.execute(f"SELECT * FROM items WHERE {it}").fetchall())
+        compare(
+            stage.worker,
+            "shop.items",
+            FILTERS,
+            lambda it: database.execute(f"SELECT * FROM items WHERE {it}").fetchall(),
+        )
         stage.worker.delete("shop")
     snapshots = catalog_of(stage.worker).load_table("shop.items").snapshots()
     assert any(it.summary.operation.value == "replace" for it in snapshots), "nothing was compacted"

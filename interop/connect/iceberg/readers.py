@@ -52,14 +52,19 @@ def catalog_of(worker: Worker, **properties: str) -> RestCatalog:
 
 def ids(catalog: RestCatalog, name: str, condition: str = "true") -> list[int]:
     try:
-        return sorted(catalog.load_table(name).scan(condition, ("id",)).to_arrow()["id"].to_pylist())
+        return sorted(
+            catalog.load_table(name).scan(condition, ("id",)).to_arrow()["id"].to_pylist()
+        )
     except NoSuchTableError:
         return []
 
 
 def rows(worker: Worker, name: str) -> Rows:
     try:
-        return sorted(catalog_of(worker).load_table(name).scan().to_arrow().to_pylist(), key=lambda row: row["id"])
+        return sorted(
+            catalog_of(worker).load_table(name).scan().to_arrow().to_pylist(),
+            key=lambda row: row["id"],
+        )
     except NoSuchTableError:
         return []
 
@@ -67,7 +72,14 @@ def rows(worker: Worker, name: str) -> Rows:
 def java(program: str, *arguments: str) -> bytes:
     source = Path(__file__).with_name(f"{program}.java")
     return subprocess.check_output(
-        [*JAVA, "-Dslf4j.internal.verbosity=ERROR", "-cp", os.environ["ICEBERG_CLASSES"], source, *arguments]
+        [
+            *JAVA,
+            "-Dslf4j.internal.verbosity=ERROR",
+            "-cp",
+            os.environ["ICEBERG_CLASSES"],
+            source,
+            *arguments,
+        ]
     )
 
 
@@ -76,9 +88,13 @@ def with_duckdb(worker: Worker, name: str, conditions: list[str]) -> list[Rows]:
         for extension in ("avro", "httpfs", "iceberg"):
             package = Path(str(importlib.resources.files(f"duckdb_extension_{extension}")))
             database.load_extension(str(next(package.rglob("*.duckdb_extension"))))
-        database.execute(f"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{worker.url}/iceberg', AUTHORIZATION_TYPE 'none')")
+        database.execute(
+            f"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{worker.url}/iceberg', AUTHORIZATION_TYPE 'none')"
+        )
         results = [database.sql(f"FROM lake.{name} WHERE {it}") for it in conditions]
-        return [[dict(zip(it.columns, row, strict=True)) for row in it.fetchall()] for it in results]
+        return [
+            [dict(zip(it.columns, row, strict=True)) for row in it.fetchall()] for it in results
+        ]
 
 
 def with_java(location: str, filters: list[Filter]) -> list[Rows]:
@@ -96,10 +112,15 @@ def with_java(location: str, filters: list[Filter]) -> list[Rows]:
     return [json.loads(line) for line in java("ReadTable", location, "true", *texts).splitlines()]
 
 
-def compare(worker: Worker, name: str, filters: list[Filter], expected: Callable[[str], Rows]) -> None:
+def compare(
+    worker: Worker, name: str, filters: list[Filter], expected: Callable[[str], Rows]
+) -> None:
     """Each reader must return the expected rows, for the whole table and for each filter."""
     table = catalog_of(worker).load_table(name)
-    conditions = ["true", *(f"{column} {operator} {value!r}" for column, operator, value in filters)]
+    conditions = [
+        "true",
+        *(f"{column} {operator} {value!r}" for column, operator, value in filters),
+    ]
     results = {
         "pyiceberg": [table.scan(it).to_arrow().to_pylist() for it in conditions],
         "DuckDB": with_duckdb(worker, name, conditions),
@@ -107,8 +128,14 @@ def compare(worker: Worker, name: str, filters: list[Filter], expected: Callable
     }
     for reader, answers in results.items():
         for condition, answer in zip(conditions, answers, strict=True):
-            wanted, found = (sorted(it, key=lambda row: row["id"]) for it in (expected(condition), answer))
-            assert len(found) == len(wanted) > 0, f"{reader} has {len(found)} of {len(wanted)} rows where {condition}"
+            wanted, found = (
+                sorted(it, key=lambda row: row["id"]) for it in (expected(condition), answer)
+            )
+            assert len(found) == len(wanted) > 0, (
+                f"{reader} has {len(found)} of {len(wanted)} rows where {condition}"
+            )
             for row, other in zip(wanted, found, strict=True):
                 # A column that the source has dropped stays in the table.
-                assert plain({it: other[it] for it in row}) == plain(row), f"{reader} where {condition}: {other} is not {row}"
+                assert plain({it: other[it] for it in row}) == plain(row), (
+                    f"{reader} where {condition}: {other} is not {row}"
+                )

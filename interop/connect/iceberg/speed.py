@@ -16,13 +16,22 @@ from suitekit.waiting import until
 COMMANDS = {"mainstem": OURS, "peer": APACHE}
 MODES: dict[str, Settings] = {
     "appends": {},
-    "upserts": {"iceberg.tables.upsert-mode-enabled": "true", "iceberg.tables.default-id-columns": "id"},
+    "upserts": {
+        "iceberg.tables.upsert-mode-enabled": "true",
+        "iceberg.tables.default-id-columns": "id",
+    },
 }
 
 
 def committed_rows(metadata: Path) -> int:
-    newest = max(metadata.glob("v*.metadata.json"), key=lambda it: int(it.name[1:].split(".")[0]), default=None)
-    summaries = [it["summary"] for it in json.loads(newest.read_text())["snapshots"]] if newest else []
+    newest = max(
+        metadata.glob("v*.metadata.json"),
+        key=lambda it: int(it.name[1:].split(".")[0]),
+        default=None,
+    )
+    summaries = (
+        [it["summary"] for it in json.loads(newest.read_text())["snapshots"]] if newest else []
+    )
     return sum(int(it.get("added-records", 0)) for it in summaries if it["operation"] != "replace")
 
 
@@ -30,17 +39,29 @@ def committed_rows(metadata: Path) -> int:
 def orders(numbers: range) -> bytes:
     """Each id comes again after a million records."""
     line = '{"id":%d,"customer":"customer-%d","price":%d.25,"note":"%x"}\n'
-    return "".join(line % (it * 7919 % 10**6, it % 50_000, it % 9973, it**3) for it in numbers).encode()
+    return "".join(
+        line % (it * 7919 % 10**6, it % 50_000, it % 9973, it**3) for it in numbers
+    ).encode()
 
 
 def measure(stage: Stage, mode: str, side: str, options: argparse.Namespace) -> None:
     """Each batch gets its own commit, so that our sink also compacts."""
     name, rows = f"{side}-{mode}", options.rows
     folder, timers = stage.folder / name, []
-    sink = {"name": name, "topics": name, "iceberg.tables": "db.orders", "iceberg.control.commit.interval-ms": "2000"}
+    sink = {
+        "name": name,
+        "topics": name,
+        "iceberg.tables": "db.orders",
+        "iceberg.control.commit.interval-ms": "2000",
+    }
     metadata = folder / "db/orders/metadata"
     stage.create_topic(name, 3)
-    with standalone(stage, folder, COMMANDS[side], [sink | MODES[mode] | {"iceberg.control.commit.timeout-ms": "2000"}]) as process:
+    with standalone(
+        stage,
+        folder,
+        COMMANDS[side],
+        [sink | MODES[mode] | {"iceberg.control.commit.timeout-ms": "2000"}],
+    ) as process:
         for end in range(rows, (options.warm_up + options.batches + 1) * rows, rows):
             timers.append(CpuTimer(process.pid))
             subprocess.run(
@@ -51,8 +72,17 @@ def measure(stage: Stage, mode: str, side: str, options: argparse.Namespace) -> 
             )
             until(f"{end} rows", lambda end=end: committed_rows(metadata) == end)
         timer = timers[options.warm_up]
-        report(mode, "thousand rows per CPU-s", options.batches * rows / 1000 / timer.seconds(), side, timer.jit_share())
-        peak_mib = int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024
+        report(
+            mode,
+            "thousand rows per CPU-s",
+            options.batches * rows / 1000 / timer.seconds(),
+            side,
+            timer.jit_share(),
+        )
+        peak_mib = (
+            int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0])
+            // 1024
+        )
         report(f"{mode}, peak memory", "MiB", peak_mib, side)
 
 

@@ -38,7 +38,11 @@ class Stage(contextlib.ExitStack):
         settings = [f"listeners=PLAINTEXT://{self.address}", "log.dirs=data", "num.partitions=3"]
         settings += ["group.min.session.timeout.ms=1000", "group.initial.rebalance.delay.ms=0"]
         settings += [f"mainstem.admin.listener=127.0.0.1:{free_port()}"]
-        command = [os.environ["MAINSTEM_BINARY"], "server", *(f"--override={it}" for it in settings)]
+        command = [
+            os.environ["MAINSTEM_BINARY"],
+            "server",
+            *(f"--override={it}" for it in settings),
+        ]
         self.broker.enter_context(running(command, self.folder / "broker"))
         until("broker", lambda: is_listening(self.port))
 
@@ -61,6 +65,16 @@ class Stage(contextlib.ExitStack):
         assert producer.flush(TIMEOUT_S) == 0
 
     def make_table(self, topic: str, options: list[str], settings: Settings) -> None:
-        command = [os.environ["MAINSTEM_BINARY"], "connect", "iceberg", topic, "--url", self.worker.url, *options]
+        command = [
+            os.environ["MAINSTEM_BINARY"],
+            "connect",
+            "iceberg",
+            topic,
+            "--url",
+            self.worker.url,
+            *options,
+        ]
         settings = {"iceberg.control.commit.interval-ms": "100"} | settings
-        subprocess.check_output(command + [f"--set={key}={value}" for key, value in settings.items()])
+        subprocess.check_output(
+            command + [f"--set={key}={value}" for key, value in settings.items()]
+        )

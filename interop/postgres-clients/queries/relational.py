@@ -16,15 +16,30 @@ class Column(NamedTuple):
     values: list[Any]
 
 
-TABLES = {"events": ("STREAM", 14), "visits": ("STREAM", 6), "users": ("TABLE", 7), "nothing": ("STREAM", 0)}
+TABLES = {
+    "events": ("STREAM", 14),
+    "visits": ("STREAM", 6),
+    "users": ("TABLE", 7),
+    "nothing": ("STREAM", 0),
+}
 COLUMNS = [
     Column("n", "INT", "int", [-1, 0, 1, 2, 3, 5]),
     Column("big", "BIGINT", "int8", [0, 1, 2, 5_000_000_000]),
     Column("price", "DECIMAL(12, 2)", "numeric(12, 2)", [0, 1, 2.5, -0.75, 19.99]),
     Column("ratio", "DOUBLE", "float8", [0.25, 1.0, -1.5, 2.0]),
-    Column("word", "STRING", "text", ["", "a", "ab", "B", "é", "a rather long text that is not stored inline"]),
+    Column(
+        "word",
+        "STRING",
+        "text",
+        ["", "a", "ab", "B", "é", "a rather long text that is not stored inline"],
+    ),
     Column("flag", "BOOLEAN", "bool", [True, False]),
-    Column("moment", "TIMESTAMP", "timestamptz", ["2024-03-10T06:59:59.999Z", "2024-03-11T00:00:00Z", "1969-12-31T23:00:00Z"]),
+    Column(
+        "moment",
+        "TIMESTAMP",
+        "timestamptz",
+        ["2024-03-10T06:59:59.999Z", "2024-03-11T00:00:00Z", "1969-12-31T23:00:00Z"],
+    ),
     Column("list", "ARRAY<INT>", "int[]", [[], [1], [2, None, 1], [3, 3]]),
     Column("doc", "MAP<STRING, INT>", "jsonb", [{}, {"a": 1}, {"a": 2, "ab": None}]),
 ]
@@ -68,7 +83,11 @@ AGGREGATES = {
     "list": "max(<list>)@",
     "doc": "jsonb_build_object('a', count(*)@)",
 }
-DISTINCT_AGGREGATES = {"big": "count(DISTINCT <T>)@;sum(DISTINCT <n>)@", "word": "string_agg(DISTINCT <word>, ',')@", "list": "array_agg(DISTINCT <n>)@"}
+DISTINCT_AGGREGATES = {
+    "big": "count(DISTINCT <T>)@;sum(DISTINCT <n>)@",
+    "word": "string_agg(DISTINCT <word>, ',')@",
+    "list": "array_agg(DISTINCT <n>)@",
+}
 DIRECTIONS = ";; DESC; NULLS FIRST; DESC NULLS LAST"
 MISTAKES = "missing;nowhere.id;missing(1);(1 + true);'x'::int;(SELECT 1, 2);(SELECT 1 FROM missing);sum(sum(1));rank();(1 +)"
 
@@ -78,7 +97,10 @@ Scope = list[tuple[str, str]]
 
 def rows(table: str, count: int) -> list[dict[str, Any]]:
     random = Random(table)
-    return [{"id": number} | {it.name: random.choice([*it.values, None]) for it in COLUMNS} for number in range(count)]
+    return [
+        {"id": number} | {it.name: random.choice([*it.values, None]) for it in COLUMNS}
+        for number in range(count)
+    ]
 
 
 class Generator:
@@ -107,7 +129,11 @@ class Generator:
 
     def fill(self, templates: str, scope: Scope, depth: int, kind: str | None = None) -> str:
         generic = kind or self.random.choice(KINDS)
-        return re.sub(r"<(\w+)>", lambda match: self.expression(match[1].replace("T", generic), scope, depth), self.pick(templates))
+        return re.sub(
+            r"<(\w+)>",
+            lambda match: self.expression(match[1].replace("T", generic), scope, depth),
+            self.pick(templates),
+        )
 
     def expression(self, kind: str, scope: Scope, depth: int = 2) -> str:
         if depth > 0 and self.grows(0.25 if kind == "flag" else 0.06):
@@ -117,7 +143,11 @@ class Generator:
         columns = [text for text, own in scope if own == kind]
         if columns and self.chance(0.85):
             return self.random.choice(columns)
-        return f"NULL::{TYPES[kind]}" if self.chance(0.1) else f"({self.pick(LITERALS[kind])})::{TYPES[kind]}"
+        return (
+            f"NULL::{TYPES[kind]}"
+            if self.chance(0.1)
+            else f"({self.pick(LITERALS[kind])})::{TYPES[kind]}"
+        )
 
     def subquery(self, kind: str, scope: Scope) -> str:
         if kind == "list":
@@ -135,15 +165,26 @@ class Generator:
         elif self.grows(0.3):
             source = f"LATERAL ({self.query(kinds, outer + earlier)})"
         elif self.chance(0.1):
-            source, kinds = self.fill("unnest(<list>);generate_series(0, <n> % 4)", outer + earlier, 0) + " WITH ORDINALITY", ["n", "big"]
+            source, kinds = (
+                self.fill("unnest(<list>);generate_series(0, <n> % 4)", outer + earlier, 0)
+                + " WITH ORDINALITY",
+                ["n", "big"],
+            )
         elif self.chance(0.05):
-            values = (", ".join(self.expression(kind, outer, 0) for kind in kinds) for _ in range(3))
+            values = (
+                ", ".join(self.expression(kind, outer, 0) for kind in kinds) for _ in range(3)
+            )
             source = f"(VALUES ({'), ('.join(values)}))"
         else:
             table = self.random.choices(list(TABLES), [8, 8, 8, 1])[0]
-            return f"{table} {alias}", [(f"{alias}.id", "n"), *((f"{alias}.{name}", name) for name in TYPES)]
+            return f"{table} {alias}", [
+                (f"{alias}.id", "n"),
+                *((f"{alias}.{name}", name) for name in TYPES),
+            ]
         names = [f"v{index}" for index in range(len(kinds))]
-        return f"{source} {alias}({', '.join(names)})", [(f"{alias}.{name}", kind) for name, kind in zip(names, kinds, strict=True)]
+        return f"{source} {alias}({', '.join(names)})", [
+            (f"{alias}.{name}", kind) for name, kind in zip(names, kinds, strict=True)
+        ]
 
     def equality(self, left: Scope, right: Scope) -> str:
         pairs = [f"{one} = {other}" for one, kind in left for other, own in right if kind == own]
@@ -153,8 +194,14 @@ class Generator:
         text, scope = self.relation(outer, [])
         while self.grows(0.4):
             kind = self.pick("INNER;INNER;LEFT;LEFT;RIGHT;FULL;CROSS")
-            right, columns = self.relation(outer, [] if kind in ("RIGHT", "FULL") else scope) if self.chance(0.85) else self.joins(outer)
-            conditions = [self.equality(scope, columns)] if kind == "FULL" or self.chance(0.7) else []
+            right, columns = (
+                self.relation(outer, [] if kind in ("RIGHT", "FULL") else scope)
+                if self.chance(0.85)
+                else self.joins(outer)
+            )
+            conditions = (
+                [self.equality(scope, columns)] if kind == "FULL" or self.chance(0.7) else []
+            )
             scope = scope + columns
             if not conditions or self.chance(0.3):
                 conditions.append(self.expression("flag", scope + outer))
@@ -164,23 +211,52 @@ class Generator:
     def aggregate(self, kind: str, scope: Scope, over: str = "") -> str:
         templates = AGGREGATES[kind]
         if not over and self.chance(0.3):
-            templates = DISTINCT_AGGREGATES.get(kind, "percentile_disc(0.5) WITHIN GROUP (ORDER BY <T>)@".replace("<T>", f"<{kind}>"))
-        condition = f" FILTER (WHERE {self.fill(OPERATIONS['flag'], scope, 0)})" if self.chance(0.2) else ""
+            templates = DISTINCT_AGGREGATES.get(
+                kind,
+                "percentile_disc(0.5) WITHIN GROUP (ORDER BY <T>)@".replace("<T>", f"<{kind}>"),
+            )
+        condition = (
+            f" FILTER (WHERE {self.fill(OPERATIONS['flag'], scope, 0)})" if self.chance(0.2) else ""
+        )
         return f"({self.fill(templates, scope, 0).replace('@', condition + over)})"
 
     def window(self, kind: str, scope: Scope, may_number_rows: bool) -> str:
         partition = self.fill(";PARTITION BY <T>", scope, 0)
         is_total = may_number_rows and self.chance(0.5)
-        keys = [text for text, _ in self.random.sample(scope, len(scope))] if is_total else [self.expression("n", scope, 0)]
-        bounds = ["UNBOUNDED PRECEDING", "2 PRECEDING", "1 PRECEDING", "CURRENT ROW", "1 FOLLOWING", "3 FOLLOWING", "UNBOUNDED FOLLOWING"]
+        keys = (
+            [text for text, _ in self.random.sample(scope, len(scope))]
+            if is_total
+            else [self.expression("n", scope, 0)]
+        )
+        bounds = [
+            "UNBOUNDED PRECEDING",
+            "2 PRECEDING",
+            "1 PRECEDING",
+            "CURRENT ROW",
+            "1 FOLLOWING",
+            "3 FOLLOWING",
+            "UNBOUNDED FOLLOWING",
+        ]
         start, end = (bounds[index] for index in sorted(self.random.sample(range(len(bounds)), 2)))
         exclusion = self.pick(";;;EXCLUDE CURRENT ROW;EXCLUDE GROUP;EXCLUDE TIES")
-        frame = f"{'ROWS' if is_total else self.pick('RANGE;GROUPS')} BETWEEN {start} AND {end} {exclusion}" if self.chance(0.6) else ""
+        frame = (
+            f"{'ROWS' if is_total else self.pick('RANGE;GROUPS')} BETWEEN {start} AND {end} {exclusion}"
+            if self.chance(0.6)
+            else ""
+        )
         over = f" OVER ({partition} ORDER BY {', '.join(key + self.pick(DIRECTIONS) for key in keys)} {frame})"
         if kind == "n" and self.chance(0.5):
             return f"({self.pick('row_number();ntile(3)' if is_total else 'rank();dense_rank();9 * cume_dist();9 * percent_rank()')}{over})::int"
         if is_total and self.chance(0.6):
-            return self.fill("lag(<T>);lead(<T>, <n>, <T>);first_value(<T>);last_value(<T>);nth_value(<T>, 2)", scope, 0, kind) + over
+            return (
+                self.fill(
+                    "lag(<T>);lead(<T>, <n>, <T>);first_value(<T>);last_value(<T>);nth_value(<T>, 2)",
+                    scope,
+                    0,
+                    kind,
+                )
+                + over
+            )
         return self.aggregate(kind, scope, over)
 
     def select(self, kinds: list[str], outer: Scope) -> str:
@@ -190,11 +266,18 @@ class Generator:
         where, text = " AND ".join(conditions), ""
         if self.chance(0.3):
             keys = self.random.sample(scope, self.random.randint(0, min(2, len(scope))))
-            grouping = self.pick("@;@;@;ROLLUP (@);CUBE (@);GROUPING SETS (@, ())") if keys else "()"
+            grouping = (
+                self.pick("@;@;@;ROLLUP (@);CUBE (@);GROUPING SETS (@, ())") if keys else "()"
+            )
             text += " GROUP BY " + grouping.replace("@", ", ".join(key for key, _ in keys))
             scope = keys + [(self.aggregate(kind, scope), kind) for kind in kinds]
             text += " HAVING " + self.expression("flag", scope, 1) if self.chance(0.3) else ""
-        targets = (self.window(kind, scope, index == 0) if self.chance(0.12) else self.expression(kind, scope + outer) for index, kind in enumerate(kinds))
+        targets = (
+            self.window(kind, scope, index == 0)
+            if self.chance(0.12)
+            else self.expression(kind, scope + outer)
+            for index, kind in enumerate(kinds)
+        )
         start = f"SELECT {self.pick(';;;;DISTINCT ')}{', '.join(targets)}"
         if where and " OVER " in start and re.match(" GROUP BY (ROLLUP|CUBE|GROUPING)", text):
             # After `WHERE a = b`, PostgreSQL 15 sorts a window by either key, even if a grouping set has made one of them NULL.
@@ -211,7 +294,10 @@ class Generator:
         name, kinds = self.name(), ["n", *self.kinds()]
         if self.chance(0.3):
             step = f"SELECT (x + e.id) % 7 FROM {name} JOIN events e ON e.n = x WHERE {self.expression('flag', [('e.id', 'n'), *outer], 1)}"
-            text, kinds = f"RECURSIVE {name}(x) AS ({self.select(['n'], outer)} UNION {step})", ["n"]
+            text, kinds = (
+                f"RECURSIVE {name}(x) AS ({self.select(['n'], outer)} UNION {step})",
+                ["n"],
+            )
         else:
             text = f"{name} AS {self.pick(';;MATERIALIZED')} ({self.query(kinds, outer)})"
         self.common_tables.append((name, kinds))
@@ -222,7 +308,9 @@ class Generator:
         text = (self.common_table(outer) if self.grows(0.15) else "") + self.body(kinds, outer)
         del self.common_tables[known:]
         if self.chance(0.3):
-            text += " ORDER BY " + ", ".join(f"{index + 1}{self.pick(DIRECTIONS)}" for index in range(len(kinds)))
+            text += " ORDER BY " + ", ".join(
+                f"{index + 1}{self.pick(DIRECTIONS)}" for index in range(len(kinds))
+            )
             text += self.pick("; LIMIT 3; LIMIT 5 OFFSET 1; OFFSET 2; FETCH FIRST 2 ROWS WITH TIES")
         return text
 

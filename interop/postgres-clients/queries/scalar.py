@@ -10,7 +10,9 @@ REFERENCE = Path(__file__).parents[3] / "docs/reference/postgres-functions.md"
 # Parts of the messages for what the manual lists as not supported.
 KNOWN_REFUSALS = ["the numeric value", "arrays of type", "several dimensions", "the template"]
 # Their results differ between runs, or they have a syntax of their own, which TEMPLATES has.
-SKIPPED = re.compile(r"random|now|current_|(transaction|statement)_timestamp|localtime|\[\]|^_pg|^position|^extract|generate_series|percentile|mode$")
+SKIPPED = re.compile(
+    r"random|now|current_|(transaction|statement)_timestamp|localtime|\[\]|^_pg|^position|^extract|generate_series|percentile|mode$"
+)
 
 VALUES = {
     "bool": "t;f;yes;off",
@@ -87,7 +89,9 @@ def signatures() -> Iterator[tuple[str, str, list[str]]]:
     for line in REFERENCE.read_text().splitlines():
         section = line.lstrip("# ") if line.startswith("#") else section
         if line.startswith("| `") and section != "Window functions":
-            names, parameters, _, kinds = (cell.strip() for cell in re.split(r"(?<!\\)\|", line)[1:-1])
+            names, parameters, _, kinds = (
+                cell.strip() for cell in re.split(r"(?<!\\)\|", line)[1:-1]
+            )
             for kind in kinds.split(", "):
                 for name in re.findall("`(.*?)`", names.replace("\\", "").replace("T", kind)):
                     if not SKIPPED.search(name):
@@ -111,12 +115,26 @@ def arguments(random: Random, name: str, parameters: list[str]) -> list[tuple[st
         if parameter.endswith("?") and random.random() < 0.4:
             break
         for _ in range(random.randint(1, 4) if "..." in parameter else 1):
-            anything = random.choice([kind for kind in VALUES if parameter != "anynonarray" or "[" not in kind])
-            generic = {"any": anything, "anynonarray": anything, "anyelement": element, "anyarray": element + "[]"}
+            anything = random.choice(
+                [kind for kind in VALUES if parameter != "anynonarray" or "[" not in kind]
+            )
+            generic = {
+                "any": anything,
+                "anynonarray": anything,
+                "anyelement": element,
+                "anyarray": element + "[]",
+            }
             kinds.append(generic.get(parameter.rstrip(".?"), parameter.rstrip(".?")))
     if name == "to_char":
-        return [(kinds[0], None), ("text", NUMBER_TEMPLATES if kinds[0] in NUMBERS else TIME_TEMPLATES)]
-    special = {(position, kind): values for names, position, kind, values in reversed(SPECIAL) if re.fullmatch(names, name)}
+        return [
+            (kinds[0], None),
+            ("text", NUMBER_TEMPLATES if kinds[0] in NUMBERS else TIME_TEMPLATES),
+        ]
+    special = {
+        (position, kind): values
+        for names, position, kind, values in reversed(SPECIAL)
+        if re.fullmatch(names, name)
+    }
     return [(kind, special.get((position, kind))) for position, kind in enumerate(kinds)]
 
 
@@ -128,14 +146,20 @@ def call(random: Random) -> str:
         columns = ", ".join(f"column{index + 2}" for index in range(len(kinds)))
         values = ", ".join(f"({', '.join(['0', *row])})" for row in rows)
         return f"{name}({columns or '*'}) FROM (VALUES {values}) t"
-    return f"{name}({', '.join(rows[0])})" if name[0].isalpha() else " ".join([*rows[0][:-1], name, rows[0][-1]])
+    return (
+        f"{name}({', '.join(rows[0])})"
+        if name[0].isalpha()
+        else " ".join([*rows[0][:-1], name, rows[0][-1]])
+    )
 
 
 def construct(random: Random) -> str:
     families = defaultdict(lambda: list(VALUES), N=NUMBERS, M=NUMBERS, D=TIMES, E=TIMES)
     chosen = {letter: random.choice(families[letter]) for letter in "ABNMDE"}
     template = random.choice(re.split("[;\n]", TEMPLATES))
-    return re.sub(r"<([\w\[\]]+)>", lambda match: literal(random, chosen.get(match[1], match[1])), template)
+    return re.sub(
+        r"<([\w\[\]]+)>", lambda match: literal(random, chosen.get(match[1], match[1])), template
+    )
 
 
 def cast(random: Random) -> str:
@@ -144,7 +168,9 @@ def cast(random: Random) -> str:
 
 
 def extract(random: Random) -> str:
-    return f"extract({random.choice(FIELDS.split(';'))} FROM {literal(random, random.choice(TIMES))})"
+    return (
+        f"extract({random.choice(FIELDS.split(';'))} FROM {literal(random, random.choice(TIMES))})"
+    )
 
 
 def query(random: Random) -> str:

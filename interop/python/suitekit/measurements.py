@@ -6,13 +6,20 @@ from contextlib import suppress
 from pathlib import Path
 
 
-def report(name: str, unit: str, value: float, side: str = "mainstem", jit: float | None = None) -> None:
+def report(
+    name: str, unit: str, value: float, side: str = "mainstem", jit: float | None = None
+) -> None:
     """The side is `mainstem`, `peer` or `limit`. `jit` is the share of its processor time in which the peer's JVM compiled."""
-    print(json.dumps({"name": name, "unit": unit, "side": side, "value": value, "jit": jit}), flush=True)
+    print(
+        json.dumps({"name": name, "unit": unit, "side": side, "value": value, "jit": jit}),
+        flush=True,
+    )
 
 
 def seconds_in(stat: str) -> float:
-    return sum(int(field) for field in stat.rsplit(")", 1)[1].split()[11:13]) / os.sysconf("SC_CLK_TCK")
+    return sum(int(field) for field in stat.rsplit(")", 1)[1].split()[11:13]) / os.sysconf(
+        "SC_CLK_TCK"
+    )
 
 
 def cpu_seconds(pid: int) -> float:
@@ -39,4 +46,7 @@ class CpuTimer:
         return max(cpu_seconds(self.pid) - self.before, 0.01)
 
     def jit_share(self) -> float:
-        return sum(now - self.compilers.get(it, 0) for it, now in compiler_seconds(self.pid).items()) / self.seconds()
+        return (
+            sum(now - self.compilers.get(it, 0) for it, now in compiler_seconds(self.pid).items())
+            / self.seconds()
+        )

@@ -19,7 +19,15 @@ class CommandError(AssertionError):
 def run(*command: object, stdin: str = "", **options: Any) -> str:
     """Returns the output of a command that must succeed. The options are those of `Popen`."""
     words = [str(word) for word in command]
-    done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False, **options)
+    done = subprocess.run(
+        words,
+        input=stdin,
+        capture_output=True,
+        text=True,
+        timeout=RUN_TIMEOUT_S,
+        check=False,
+        **options,
+    )
     if done.returncode != 0:
         error = CommandError(f"exit {done.returncode}\n{done.stdout}{done.stderr}")
         # Checks search the message for a reason, and must not find it in their own arguments.

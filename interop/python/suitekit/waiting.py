@@ -17,7 +17,12 @@ def attempts(timeout_s: float = TIMEOUT_S, max_pause_s: float = 0.2) -> Iterator
         yield
 
 
-def until(what: str, look: Callable[[], T], timeout_s: float = TIMEOUT_S, ignoring: tuple[type[Exception], ...] = ()) -> T:
+def until(
+    what: str,
+    look: Callable[[], T],
+    timeout_s: float = TIMEOUT_S,
+    ignoring: tuple[type[Exception], ...] = (),
+) -> T:
     """Returns the first true result of `look`. An error in `ignoring` means "not yet"."""
     last_error = None
     for _ in attempts(timeout_s):

@@ -17,7 +17,9 @@ class StatusError(OSError):
         self.status = status
 
 
-def fetch(url: str, body: object = None, method: str | None = None, headers: dict[str, str] | None = None) -> str:
+def fetch(
+    url: str, body: object = None, method: str | None = None, headers: dict[str, str] | None = None
+) -> str:
     """Returns the response to a request that must succeed. The body is sent as JSON."""
     request = urllib.request.Request(url, headers=headers or {}, method=method)
     if body is not None:
@@ -35,7 +37,9 @@ def http(method: str, url: str, body: bytes | Iterator[bytes] | None = None) -> 
     """Returns the status, which is 0 if the server is not there, and the body."""
     headers = {"Content-Type": "application/json"} if body else {}
     try:
-        with HTTP.open(urllib.request.Request(url, body, headers, method=method), timeout=REQUEST_TIMEOUT_S) as response:
+        with HTTP.open(
+            urllib.request.Request(url, body, headers, method=method), timeout=REQUEST_TIMEOUT_S
+        ) as response:
             return response.status, response.read()
     except urllib.error.HTTPError as error:
         return error.code, error.read()
