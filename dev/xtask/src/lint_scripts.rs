@@ -1,4 +1,5 @@
-//! Runs Ruff on the Python in `interop/`, ESLint on all JavaScript, and TypeScript's checker on the pages.
+//! Runs Ruff's formatter and linter on the Python in `interop/`, ESLint on all JavaScript, and
+//! TypeScript's checker on the pages.
 
 use crate::{steps, workspace};
 use anyhow::Result;
@@ -32,6 +33,11 @@ fn python() -> Result<()> {
         steps::quiet(pip.arg(&folder))?;
     }
 
+    steps::run(
+        Command::new(&ruff)
+            .args(["format", "--diff", "--quiet", "--no-cache", "interop"])
+            .current_dir(workspace::root()),
+    )?;
     steps::run(
         Command::new(ruff)
             .args(["check", "--quiet", "--no-cache", "interop"])
