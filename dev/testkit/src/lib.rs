@@ -20,6 +20,7 @@ mod proxy;
 mod requests;
 mod settings;
 mod shortcuts;
+mod waiting;
 
 pub use batches::{batch, batch_of, filled, now_ms, tampered, values_in};
 pub use connection::{TIMEOUT, Wire, frame};
@@ -28,21 +29,7 @@ pub use ports::free_port;
 pub use proxy::{Exchange, Fate, FaultPlan, Proxy};
 pub use requests::{commit_request, fetch_request, produce_request, text};
 pub use settings::check_settings_are_read;
-
-use std::time::{Duration, Instant};
-
-/// Looks until `look` sees what it waits for.
-#[track_caller]
-pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(seen) = look() {
-            return seen;
-        }
-        assert!(Instant::now() < deadline, "never seen: {what}");
-        std::thread::park_timeout(Duration::from_millis(2));
-    }
-}
+pub use waiting::{eventually, eventually_async, until, wait_for};
 
 /// Returns and prints the seed for a test's random choices: `MAINSTEM_TEST_SEED`, or a fixed one.
 pub fn seed() -> u64 {

@@ -12,6 +12,7 @@ mod transactions;
 use crate::environment;
 use client::{Admin, Cluster, Error, ErrorCode};
 use std::time::{Duration, Instant};
+use testkit::eventually_async;
 
 async fn admin() -> (Cluster, Admin) {
     let cluster = environment::cluster().await;
@@ -27,21 +28,5 @@ fn refusal<T>(answer: Result<T, Error>) -> ErrorCode {
         Err(error) => error
             .code()
             .unwrap_or_else(|| panic!("no refusal: {error:?}")),
-    }
-}
-
-/// What an order does may be seen by a broker only after a while.
-async fn until<T, F: Future<Output = Option<T>>>(what: &str, ask: impl Fn() -> F) -> T {
-    const TIMEOUT: Duration = Duration::from_secs(30);
-    let began = Instant::now();
-    loop {
-        if let Some(found) = ask().await {
-            return found;
-        }
-        assert!(
-            began.elapsed() < TIMEOUT,
-            "{what}: not seen within {TIMEOUT:?}"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

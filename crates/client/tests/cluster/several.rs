@@ -21,6 +21,7 @@ use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
+use testkit::eventually_async;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -105,21 +106,9 @@ async fn thaw(node: NodeId) {
     order(&format!("thaw {}", node.0)).await;
 }
 
-/// Asks until there is an answer.
-async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = ask().await {
-            return found;
-        }
-        assert!(began.elapsed() < LIMIT, "{what}: not seen within {LIMIT:?}");
-        tokio::time::sleep(STEP).await;
-    }
-}
-
 /// Waits until all brokers are there and all replicas in sync.
 async fn whole(cluster: &Cluster) {
-    until("a whole cluster", async || {
+    eventually_async("a whole cluster", async || {
         let topics = cluster.all_topics().await.ok()?;
         let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
         let is_whole = partitions.all(|p| p.leader.is_some() && p.isr.len() == p.replicas.len());
@@ -162,7 +151,7 @@ async fn leader(
     at: &TopicPartition,
     is_right: impl Fn(NodeId) -> bool,
 ) -> NodeId {
-    until(&format!("a leader of {at}"), async || {
+    eventually_async(&format!("a leader of {at}"), async || {
         let topic = Admin::new(cluster).describe_topic(&at.topic).await.ok()?;
         topic
             .partition(at.partition)?

@@ -10,6 +10,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
+use testkit::until;
 use testkit::{Fate, TIMEOUT};
 
 const RECORD: Record<'_> = Record {
@@ -84,17 +85,8 @@ async fn a_producer_counts_what_it_delivers_repeats_and_gives_up() {
     producer.send(RECORD).await.unwrap();
     soon(producer.flush()).await.unwrap_err();
     // The record may have expired while it was in flight. Then it counts when its request has failed.
-    until("a failure", || producer.stats().failed_records == 1).await;
+    until("a failure", async || producer.stats().failed_records == 1).await;
     assert_eq!(producer.stats().records, 0);
-}
-
-/// Waits for what happens in the background.
-async fn until(what: &str, has_happened: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !has_happened() {
-        assert!(began.elapsed() < TIMEOUT, "{what} is not counted");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ use connect::{Connect, config_def::Settings, control::Problem, herder::State};
 use plugins::World;
 use std::{sync::Arc, time::Duration};
 use testkit::TestBroker;
+use testkit::eventually_async;
 use tokio::time::{Instant, sleep};
 
 /// How long anything may take here.
@@ -113,21 +114,6 @@ impl Fixture {
             let status = connector.tasks.first().map(|task| task.status.clone())?;
             (status.state == state).then(|| status.trace.unwrap_or_default())
         };
-        eventually(&format!("{name} is {state:?}"), seen).await
-    }
-}
-
-/// Looks until there is something.
-async fn eventually<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    mut look: impl FnMut() -> F,
-) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(seen) = look().await {
-            return seen;
-        }
-        assert!(Instant::now() < deadline, "never seen: {what}");
-        sleep(Duration::from_millis(5)).await;
+        eventually_async(&format!("{name} is {state:?}"), seen).await
     }
 }

@@ -174,12 +174,8 @@ pub(crate) fn json<const N: usize>(
     )
 }
 
-pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "it never happened");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+pub(crate) async fn until(holds: impl AsyncFnMut() -> bool) {
+    testkit::until("the condition", holds).await;
 }
 
 /// Makes a test for each database of a function that takes `Which`.

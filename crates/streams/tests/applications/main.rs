@@ -55,6 +55,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
+use testkit::wait_for;
 use testkit::{Proxy, TestBroker};
 
 /// How long anything may take here.
@@ -293,15 +294,4 @@ fn table(records: &[(String, String)]) -> BTreeMap<&str, &str> {
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()))
         .collect()
-}
-
-async fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(began.elapsed() < LIMIT, "{what} never came");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }

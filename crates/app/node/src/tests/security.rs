@@ -31,6 +31,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use testkit::until;
 use web::{Credentials, Need, Route, Url};
 
 const BROKER: &str = r#"
@@ -206,7 +207,7 @@ impl Fixture {
                 .iter()
                 .all(|(_, result)| result.is_ok())
         );
-        eventually("the ACLs are there", async || {
+        until("the ACLs are there", async || {
             let known = self.admin.describe_acls(&AclFilter::any()).await.unwrap();
             bindings.iter().all(|binding| known.contains(binding))
         })
@@ -374,14 +375,6 @@ async fn cluster_of(bootstrap: &str, user: &str) -> Cluster {
         .apply(&mut config)
         .unwrap();
     Cluster::connect(config).await.unwrap()
-}
-
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !holds().await {
-        assert!(Instant::now() < deadline, "it never happened that {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

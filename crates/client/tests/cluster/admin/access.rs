@@ -1,5 +1,5 @@
 //! ACLs, passwords, tokens.
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::environment;
 use client::{
     ErrorCode,
@@ -50,7 +50,7 @@ async fn entries_are_created_found_and_deleted() {
         pattern_type: PatternType::Match,
         ..AclFilter::any()
     };
-    until("both", async || {
+    eventually_async("both", async || {
         (admin.describe_acls(&of_topic).await.unwrap() == wanted).then_some(())
     })
     .await;
@@ -74,7 +74,7 @@ async fn entries_are_created_found_and_deleted() {
     let gone = deleted.next().unwrap();
     assert_eq!(gone.len(), 1);
     assert!(gone[0].0 == wanted[1] && gone[0].1.is_ok());
-    until("one", async || {
+    eventually_async("one", async || {
         (admin.describe_acls(&of_topic).await.unwrap() == wanted[..1]).then_some(())
     })
     .await;
@@ -120,7 +120,7 @@ async fn passwords_are_set_seen_and_deleted() {
             iterations: 8192,
         },
     ];
-    until("alice", async || {
+    eventually_async("alice", async || {
         let described = admin
             .describe_scram_credentials(std::slice::from_ref(&alice))
             .await
@@ -147,7 +147,7 @@ async fn passwords_are_set_seen_and_deleted() {
             .only()
             .unwrap();
     }
-    until("nobody", async || {
+    eventually_async("nobody", async || {
         (!admin
             .list_scram_credentials()
             .await

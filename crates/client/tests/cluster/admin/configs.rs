@@ -1,4 +1,4 @@
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::{basics, environment};
 use client::{
     ErrorCode,
@@ -35,7 +35,7 @@ async fn topics_are_described_with_their_sources() {
         documentation: true,
         ..Default::default()
     };
-    let entries = until("retention.ms", async || {
+    let entries = eventually_async("retention.ms", async || {
         let entries = admin
             .describe_configs(std::slice::from_ref(&topic), &options)
             .await
@@ -132,7 +132,7 @@ async fn changes_are_made_each_apart() {
         .await
         .only()
         .unwrap();
-    until("appended", async || {
+    eventually_async("appended", async || {
         (value("cleanup.policy").await == "delete,compact").then_some(())
     })
     .await;
@@ -145,7 +145,7 @@ async fn changes_are_made_each_apart() {
         .await
         .only()
         .unwrap();
-    until("taken", async || {
+    eventually_async("taken", async || {
         (value("cleanup.policy").await == "compact").then_some(())
     })
     .await;
@@ -155,7 +155,7 @@ async fn changes_are_made_each_apart() {
         .await
         .only()
         .unwrap();
-    until("deleted", async || {
+    eventually_async("deleted", async || {
         (value("cleanup.policy").await == "delete").then_some(())
     })
     .await;
@@ -205,7 +205,7 @@ async fn client_metrics_and_groups_are_listed() {
         .all::<Vec<_>>()
         .unwrap();
 
-    let listed = until("both", async || {
+    let listed = eventually_async("both", async || {
         let types = [ResourceType::ClientMetrics, ResourceType::Group];
         let listed = admin.list_config_resources(&types).await.unwrap();
         (listed.contains(&metrics) && listed.contains(&group)).then_some(listed)

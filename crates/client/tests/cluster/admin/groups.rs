@@ -1,5 +1,5 @@
 //! Classic groups, which the test joins by hand.
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::{basics, environment};
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{
@@ -57,7 +57,7 @@ async fn join(cluster: &Cluster, group: &str, topic: &str) -> (Connection, Strin
     };
 
     // The coordinator may still be loading.
-    request.member_id = until("a member id", async || {
+    request.member_id = eventually_async("a member id", async || {
         let joined = connection.request(&request).await.unwrap();
         (joined.error_code == ErrorCode::MEMBER_ID_REQUIRED.0).then_some(joined.member_id)
     })
@@ -278,7 +278,7 @@ async fn a_classic_group_is_described_and_emptied() {
         ErrorCode::UNKNOWN_MEMBER_ID
     );
     removed.next().unwrap().1.unwrap();
-    until("empty", async || {
+    eventually_async("empty", async || {
         (admin.describe_group(&group).await.unwrap().state == GroupState::Empty).then_some(())
     })
     .await;
@@ -292,5 +292,5 @@ async fn a_classic_group_is_described_and_emptied() {
             .len(),
         1
     );
-    until("deleted", async || admin.delete_group(&group).await.ok()).await;
+    eventually_async("deleted", async || admin.delete_group(&group).await.ok()).await;
 }

@@ -1,5 +1,5 @@
 //! Groups whose assignment the broker makes, which the test joins by hand.
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::{basics, environment};
 use client::{
     Admin, Cluster, Connection, ErrorCode, TopicPartition,
@@ -39,13 +39,13 @@ async fn a_consumer_group_is_described() {
     };
 
     // The coordinator may still be loading.
-    let joined = until("joined", async || {
+    let joined = eventually_async("joined", async || {
         let joined = connection.request(&request).await.unwrap();
         (joined.error_code == ErrorCode::NONE.0).then_some(joined)
     })
     .await;
     let target = vec![TopicPartition::new(topic.as_str(), 0)];
-    let described = until("a target", async || {
+    let described = eventually_async("a target", async || {
         let described = admin.describe_group(&group).await.unwrap();
         let [member] = described.members.as_slice() else {
             panic!("{described:?}")
@@ -89,7 +89,7 @@ async fn a_consumer_group_is_described() {
     assert_eq!(refusal(classic.only()), ErrorCode::GROUP_ID_NOT_FOUND);
     request.member_epoch = -1;
     connection.request(&request).await.unwrap();
-    until("deleted", async || admin.delete_group(&group).await.ok()).await;
+    eventually_async("deleted", async || admin.delete_group(&group).await.ok()).await;
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn a_share_group_is_described_and_its_offsets_moved() {
         ..Default::default()
     };
     // The coordinator may still be loading.
-    until("joined", async || {
+    eventually_async("joined", async || {
         let joined = connection.request(&request).await.unwrap();
         (joined.error_code == ErrorCode::NONE.0).then_some(joined)
     })
@@ -149,7 +149,7 @@ async fn a_share_group_is_described_and_its_offsets_moved() {
     connection.request(&request).await.unwrap();
     let beyond = TopicPartition::new(topic.as_str(), 9);
     let offsets = [(at.clone(), 4), (beyond.clone(), 1)].into();
-    let mut altered = until("altered", async || {
+    let mut altered = eventually_async("altered", async || {
         let altered = admin.alter_share_group_offsets(&group, &offsets).await;
         altered.0[0].1.is_ok().then_some(altered)
     })
@@ -219,13 +219,13 @@ async fn a_streams_group_is_described() {
     };
 
     // The coordinator may still be loading.
-    until("joined", async || {
+    eventually_async("joined", async || {
         let joined = connection.request(&request).await.unwrap();
         (joined.error_code == ErrorCode::NONE.0).then_some(joined)
     })
     .await;
 
-    let described = until("assigned", async || {
+    let described = eventually_async("assigned", async || {
         let described = admin
             .describe_streams_groups(std::slice::from_ref(&group), Default::default())
             .await;
@@ -267,5 +267,5 @@ async fn a_streams_group_is_described() {
     request.member_epoch = -1;
     request.topology = None;
     connection.request(&request).await.unwrap();
-    until("deleted", async || admin.delete_group(&group).await.ok()).await;
+    eventually_async("deleted", async || admin.delete_group(&group).await.ok()).await;
 }

@@ -1,4 +1,4 @@
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::{basics, environment};
 use base::NodeId;
 use client::{
@@ -89,7 +89,7 @@ async fn replicas_move_between_log_directories() {
         partition,
         broker: NodeId(1),
     };
-    let (path, _) = until("a place", async || {
+    let (path, _) = eventually_async("a place", async || {
         let located = admin
             .describe_replica_log_dirs(std::slice::from_ref(&replica))
             .await;

@@ -1,4 +1,4 @@
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::environment;
 use client::{
     ErrorCode,
@@ -48,7 +48,7 @@ async fn quotas_are_set_found_and_removed() {
         matches: [(of_user, exact)].into(),
         strict: false,
     };
-    let found = until("both", async || {
+    let found = eventually_async("both", async || {
         let found = admin.describe_quotas(&filter).await.unwrap();
         (found.len() == 2).then_some(found)
     })
@@ -90,7 +90,7 @@ async fn quotas_are_set_found_and_removed() {
         "a trial changes nothing"
     );
     admin.alter_quotas(&removal, false).await.only().unwrap();
-    until("one", async || {
+    eventually_async("one", async || {
         (!admin
             .describe_quotas(&filter)
             .await

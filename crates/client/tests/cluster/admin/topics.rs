@@ -1,4 +1,4 @@
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::{basics, environment};
 use base::TopicId;
 use client::{
@@ -118,7 +118,7 @@ async fn topics_are_described_by_name_and_id_in_pages() {
             authorized_operations: true,
             page_size,
         };
-        let answers = until("topics", async || {
+        let answers = eventually_async("topics", async || {
             let answers = admin.describe_topics(&asked, options).await;
             [0, 2, 3]
                 .iter()
@@ -192,7 +192,7 @@ async fn topics_grow_and_never_shrink() {
         .await
         .only()
         .unwrap();
-    until("three partitions", async || {
+    eventually_async("three partitions", async || {
         let described = admin
             .describe_topics(&[topic.as_str().into()], Default::default())
             .await

@@ -1,5 +1,5 @@
 //! Transactions, which the test begins by hand.
-use super::{admin, refusal, until};
+use super::{admin, eventually_async, refusal};
 use crate::{basics, environment};
 use base::{ProducerEpoch, ProducerId};
 use client::{
@@ -39,7 +39,7 @@ async fn begin(cluster: &Cluster, transactional_id: &str, at: &TopicPartition) -
         ..Default::default()
     };
 
-    let producer = until("a producer id", async || {
+    let producer = eventually_async("a producer id", async || {
         let answer = coordinator.request(&request).await.unwrap();
         (answer.error_code == 0).then_some(answer)
     })
@@ -55,7 +55,7 @@ async fn begin(cluster: &Cluster, transactional_id: &str, at: &TopicPartition) -
         v3_and_below_topics: vec![topic],
         ..Default::default()
     };
-    until("the partition in the transaction", async || {
+    eventually_async("the partition in the transaction", async || {
         let added = coordinator.request_in(&request, 3).await.unwrap();
         let code =
             added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code;
@@ -106,7 +106,7 @@ async fn write(
         timeout_ms: 10_000,
         topic_data: vec![topic],
     };
-    until("the batch in the partition", async || {
+    eventually_async("the batch in the partition", async || {
         let leader = cluster.leader(&at.topic, at.partition).await.unwrap();
         // The last that names topics instead of giving their ids.
         let answer = cluster
@@ -223,7 +223,7 @@ async fn an_open_transaction_is_listed_described_and_ended() {
         .only()
         .unwrap();
     assert!((fenced.producer_id, fenced.producer_epoch) > (open.producer_id, open.producer_epoch));
-    until("ended", async || {
+    eventually_async("ended", async || {
         let asked = [(at.clone(), OffsetSpec::Latest)].into();
         let stable = admin
             .list_offsets(&asked, IsolationLevel::ReadCommitted)

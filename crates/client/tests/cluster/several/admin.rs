@@ -42,7 +42,7 @@ async fn orders_are_carried_out_while_the_controller_dies() {
         "{quorum:?}"
     );
 
-    super::until("the new topic and the new setting", async || {
+    super::eventually_async("the new topic and the new setting", async || {
         let topic = admin.describe_topic(&created.name).await.ok()?;
         let described = admin
             .describe_configs(std::slice::from_ref(&resource), &Default::default())

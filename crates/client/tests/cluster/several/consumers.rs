@@ -1,5 +1,7 @@
 //! A consumer that is near a follower, and one whose log is cut.
-use super::{LIMIT, STEP, cluster, freeze, impatient_cluster, kill, leader, start, topic, until};
+use super::{
+    LIMIT, STEP, cluster, eventually_async, freeze, impatient_cluster, kill, leader, start, topic,
+};
 use crate::groups::fill;
 use base::NodeId;
 use client::{
@@ -125,7 +127,7 @@ async fn a_log_that_was_cut_is_noticed() {
         .unwrap();
     fill(&cluster, &topic, 1, 0..10).await;
     kill(second).await;
-    until("a leader without follower", async || {
+    eventually_async("a leader without follower", async || {
         let topic = Admin::new(&cluster).describe_topic(&topic).await.ok()?;
         (topic.partition(0)?.isr == [first]).then_some(())
     })

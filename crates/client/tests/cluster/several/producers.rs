@@ -1,7 +1,7 @@
 //! An idempotent producer with keys and many batches in flight.
 use super::{
-    LIMIT, NODES, STEP, cluster, config, freeze, impatient_cluster, kill, leader, read_all, start,
-    stop, thaw, topic, until, whole,
+    LIMIT, NODES, STEP, cluster, config, eventually_async, freeze, impatient_cluster, kill, leader,
+    read_all, start, stop, thaw, topic, whole,
 };
 use base::NodeId;
 use client::{
@@ -74,7 +74,7 @@ impl Stream {
     /// Waits until it has sent some more, so that records lie between two steps of a test however fast these are.
     async fn goes_on(&self) {
         let goal = self.sent.load(Ordering::Relaxed) + 300;
-        until("more records", async || {
+        eventually_async("more records", async || {
             (self.sent.load(Ordering::Relaxed) >= goal).then_some(())
         })
         .await;
@@ -134,7 +134,7 @@ async fn reassign(cluster: &Cluster, at: &TopicPartition, replicas: &[i32]) {
         .await
         .only()
         .unwrap();
-    until("the end of a reassignment", async || {
+    eventually_async("the end of a reassignment", async || {
         let moving = admin
             .list_reassignments(Some(std::slice::from_ref(at)))
             .await
@@ -148,7 +148,7 @@ async fn reassign(cluster: &Cluster, at: &TopicPartition, replicas: &[i32]) {
 /// Has the preferred replica lead the partition.
 async fn elect(cluster: &Cluster, at: &TopicPartition, preferred: NodeId) {
     let admin = Admin::new(cluster);
-    until("the preferred leader", async || {
+    eventually_async("the preferred leader", async || {
         // It may be the leader already, or not be in sync yet.
         let _ = admin
             .elect_leaders(ElectionType::Preferred, std::slice::from_ref(at))
@@ -281,7 +281,7 @@ async fn records_that_no_broker_takes_in_time_are_given_up() {
     ));
 
     thaw(only).await;
-    let after = until("a broker that is back", async || {
+    let after = eventually_async("a broker that is back", async || {
         send("after").await.wait().await.ok()
     })
     .await;
@@ -348,7 +348,7 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
 
         let knows = || cluster.metadata().leader(&topic, 0) == Some(NodeId(leader));
         if consumer_is_first {
-            until("a hint for the consumer", async || {
+            eventually_async("a hint for the consumer", async || {
                 assert!(consumer.poll(STEP).await.unwrap().is_none());
                 knows().then_some(())
             })
@@ -366,7 +366,7 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
             .expect("the producer finds the leader")
             .unwrap();
         assert!(knows());
-        until("the record", async || {
+        eventually_async("the record", async || {
             let _ = consumer.poll(STEP).await.unwrap();
             (consumer.position(&at)?.offset == end).then_some(())
         })

@@ -1,5 +1,5 @@
 //! A transactional producer whose coordinator dies.
-use super::{cluster, kill, topic, until};
+use super::{cluster, eventually_async, kill, topic};
 use crate::{
     environment,
     transactions::{committed, group_offset, producer, send},
@@ -31,7 +31,7 @@ async fn transactions_outlive_their_coordinator() {
     let [open_id, idle_id] = ["open", "idle"].map(environment::unique);
     let mut open = producer(&cluster, &open_id).await;
     let victim = coordinator(&cluster, &open_id).await;
-    let idle_id = until("an id of the same coordinator", async || {
+    let idle_id = eventually_async("an id of the same coordinator", async || {
         let id = environment::unique(&idle_id);
         (coordinator(&cluster, &id).await == victim).then_some(id)
     })

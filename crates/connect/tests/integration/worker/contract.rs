@@ -207,7 +207,7 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
         (file("empty"), line(0)),
         (file("gone"), offset_tombstone()),
     ]);
-    eventually("all ends", || async {
+    eventually_async("all ends", || async {
         (seen.lock().unwrap().delivered == ends).then_some(())
     })
     .await;
@@ -250,7 +250,7 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
     )
     .await;
     let closed = || seen.lock().unwrap().closed.iter().sum::<usize>();
-    eventually("closed files", || async {
+    eventually_async("closed files", || async {
         (closed() == expected.len()).then_some(())
     })
     .await;

@@ -25,7 +25,7 @@ async fn a_sink_gets_its_records_when_its_system_is_back() {
             .contains("total_retries{connector=\"collect\",task=\"0\"} 3")
             .then_some(())
     };
-    eventually("attempts", retried).await;
+    eventually_async("attempts", retried).await;
 
     let port = place.serve().await;
     let status = "GET /connectors/collect/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
@@ -38,7 +38,7 @@ async fn a_sink_gets_its_records_when_its_system_is_back() {
     place.world.is_away.store(false, SeqCst);
 
     let all: Vec<u64> = (0..20).collect();
-    eventually("all numbers", || async {
+    eventually_async("all numbers", || async {
         (place.world.taken() == all).then_some(())
     })
     .await;
@@ -63,7 +63,7 @@ async fn a_task_that_panics_or_hangs_fails_alone_and_starts_again() {
         assert!(trace.contains(expected), "{trace}");
         place.state("numbers", State::Running).await;
         switch.store(false, SeqCst);
-        eventually("all numbers", || async {
+        eventually_async("all numbers", || async {
             (place.world.taken() == [0, 1, 2, 3, 4]).then_some(())
         })
         .await;
@@ -98,7 +98,7 @@ async fn reset(place: &Fixture) {
             .await
             .unwrap();
         let forgotten = || async { place.connect.alter_offsets(name, None).await.ok() };
-        eventually("the offsets can be changed", forgotten).await;
+        eventually_async("the offsets can be changed", forgotten).await;
         place
             .connect
             .request(connect::herder::Request::Delete(name.to_owned()))
@@ -122,7 +122,7 @@ async fn bad_records_become_dead_letters() {
     ];
     place.collect("t", &letters).await;
     place.numbers("t", 8).await;
-    eventually("the good ones", || async {
+    eventually_async("the good ones", || async {
         (place.world.taken() == [0, 1, 2, 4, 6, 7]).then_some(())
     })
     .await;
@@ -145,7 +145,7 @@ async fn read(place: &Fixture, topic: &str, count: usize) -> Vec<ConsumedRecord>
         .await
         .unwrap();
     let admin = client::Admin::new(&cluster);
-    eventually("the topic", || async {
+    eventually_async("the topic", || async {
         admin.describe_topic(topic).await.ok()
     })
     .await;
@@ -384,9 +384,9 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
         });
         (failed?.parse::<f64>().unwrap() >= 4.0).then_some(())
     };
-    eventually("some restarts", failures).await;
+    eventually_async("some restarts", failures).await;
     place.world.panics.store(false, SeqCst);
-    eventually("all numbers", || async {
+    eventually_async("all numbers", || async {
         (place.world.taken() == [0, 1, 2]).then_some(())
     })
     .await;

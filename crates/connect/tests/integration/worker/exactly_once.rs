@@ -193,7 +193,7 @@ impl Platform {
     async fn has_exactly(&self, expected: impl IntoIterator<Item = u64>) {
         let mut expected: Vec<_> = expected.into_iter().collect();
         expected.sort_unstable();
-        let found = eventually("all numbers", || async {
+        let found = eventually_async("all numbers", || async {
             let found = self.numbers(ReadCommitted).await;
             (found.len() >= expected.len() && expected.iter().all(|number| found.contains(number)))
                 .then_some(found)
@@ -203,7 +203,7 @@ impl Platform {
 
     /// Waits until a number is in the topic, if only in an open transaction.
     async fn has_written(&self, number: u64) {
-        eventually("the number", || async {
+        eventually_async("the number", || async {
             self.numbers(ReadUncommitted)
                 .await
                 .contains(&number)
@@ -250,7 +250,7 @@ fn both(count: u64) -> impl Iterator<Item = u64> {
 
 /// Sends a request until it succeeds. It can meet a rebalance, or a leader that was fenced.
 pub(super) async fn must(worker: &Worker, method: &str, path: &str, body: Value) -> Value {
-    eventually(&format!("success of {method} {path}"), || async {
+    eventually_async(&format!("success of {method} {path}"), || async {
         let (status, answer) = worker.ask(method, path, &body).await;
         assert!(
             status < 300 || status == 404 || status == 500,
@@ -273,7 +273,7 @@ async fn put(worker: &Worker, more: &[(&str, &str)]) {
 }
 
 async fn has_offsets(worker: &Worker, expected: Value) {
-    eventually(&format!("the offsets {expected}"), || async {
+    eventually_async(&format!("the offsets {expected}"), || async {
         let answer = must(worker, "GET", "/connectors/c/offsets", Value::Null).await;
         let nexts = answer["offsets"]
             .as_array()?
@@ -321,7 +321,7 @@ async fn a_worker_that_is_cut_off_in_a_transaction_repeats_nothing() {
 
     let sink = json!({ "connector.class": "Collect", "topics": "t" });
     must(&successor, "PUT", "/connectors/collect/config", sink).await;
-    eventually("the sink has all numbers", || async {
+    eventually_async("the sink has all numbers", || async {
         let taken = platform.world.taken();
         both(60).all(|number| taken.contains(&number)).then_some(())
     })
@@ -344,7 +344,7 @@ async fn the_leader_fences_a_task_that_the_next_generation_does_not_have() {
         .only()
         .unwrap();
     put(&worker, &[("tasks.max", "1")]).await;
-    eventually("the task count record", || async {
+    eventually_async("the task count record", || async {
         let records = platform.records("configs", ReadCommitted).await;
         let last = records
             .into_iter()
@@ -378,7 +378,7 @@ async fn the_late_failure_of_a_zombie_does_not_stay_in_the_status() {
         .await
         .1
         .unwrap();
-    eventually("the worker corrects the status", || async {
+    eventually_async("the worker corrects the status", || async {
         let records = platform.records("statuses", ReadCommitted).await;
         let mut later = records
             .iter()
@@ -427,7 +427,7 @@ async fn a_task_waits_for_offsets_behind_an_open_transaction() {
         .unwrap();
     platform.limit.store(10, SeqCst);
     put(&worker, &[]).await;
-    eventually("the task waits", || async {
+    eventually_async("the task waits", || async {
         let status = must(&worker, "GET", "/connectors/c/status", Value::Null).await;
         status["tasks"][0]["waits_for"]
             .as_str()?
@@ -503,7 +503,7 @@ async fn a_pause_commits_the_open_transaction_and_bad_records_are_skipped() {
     ];
     put(&worker, &config).await;
     platform.has_written(8).await;
-    eventually("both dead letters", || async {
+    eventually_async("both dead letters", || async {
         (platform.records("letters", ReadCommitted).await.len() >= 2).then_some(())
     })
     .await;
@@ -555,7 +555,7 @@ async fn what_cannot_be_exactly_once_is_refused() {
     )
     .await;
     assert!(message.contains(expected), "{message}");
-    eventually("the task has failed", || async {
+    eventually_async("the task has failed", || async {
         let status = must(&worker, "GET", "/connectors/c/status", Value::Null).await;
         status["tasks"][0]["trace"]
             .as_str()?
@@ -598,7 +598,7 @@ async fn a_sink_gets_no_aborted_records_and_commits_behind_the_markers() {
         json!({ "connector.class": "Collect", "topics": "t" }),
     )
     .await;
-    eventually("the offset behind the last marker", || async {
+    eventually_async("the offset behind the last marker", || async {
         let answer = must(&worker, "GET", "/connectors/c/offsets", Value::Null).await;
         (answer["offsets"][0]["offset"]["kafka_offset"].as_i64()? >= 6).then_some(())
     })

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 async fn taken(place: &Fixture, count: u64) {
     let all: Vec<u64> = (0..count).collect();
-    eventually("all numbers", || async {
+    eventually_async("all numbers", || async {
         (place.world.taken() == all).then_some(())
     })
     .await;
@@ -46,7 +46,7 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
     place.numbers("t", 20).await;
 
     let read = r#"sink_record_read_total{connector="collect",task="0"} 20"#;
-    eventually("the next records are read", || async {
+    eventually_async("the next records are read", || async {
         place
             .connect
             .metrics()
@@ -70,7 +70,7 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
 
     let other = tokio::spawn(async move { while other.next_event().await.is_ok() {} });
     let admin = Admin::new(&cluster);
-    eventually("a second member", || async {
+    eventually_async("a second member", || async {
         (admin
             .describe_group("connect-collect")
             .await
@@ -104,7 +104,7 @@ async fn a_paused_connector_moves_nothing() {
     aim(Target::Paused).await.unwrap();
     place.state("collect", State::Paused).await;
     place.numbers("t", 10).await;
-    eventually("the source has sent", || async {
+    eventually_async("the source has sent", || async {
         let offsets = place.connect.offsets("numbers").await.unwrap();
         (offsets.first()?.offset.as_ref()?["next"] == 10).then_some(())
     })
@@ -173,7 +173,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
     }
 
     let expected: Vec<u64> = (0..10).chain(7..10).chain([9]).collect();
-    eventually("what was asked for again", || async {
+    eventually_async("what was asked for again", || async {
         (place.world.taken() == expected).then_some(())
     })
     .await;
@@ -188,7 +188,7 @@ async fn figures_tell_how_fast_a_task_is_and_when_it_made_its_last_step() {
         page.lines()
             .find_map(|line| line.strip_prefix(start.as_str())?.parse::<f64>().ok())
     };
-    eventually("a rate", || async {
+    eventually_async("a rate", || async {
         let page = place.connect.metrics().await.unwrap();
         let rate = figure(&page, "source_task_metrics_source_record_poll_rate")?;
         let ratio = figure(&page, "connector_task_metrics_running_ratio")?;
@@ -204,12 +204,12 @@ async fn figures_tell_how_fast_a_task_is_and_when_it_made_its_last_step() {
         status["tasks"][0].take()
     };
     let progress = || async { task().await["last_progress_ms"].as_u64() };
-    let first = eventually("a step", progress).await;
-    eventually("a later step", || async {
+    let first = eventually_async("a step", progress).await;
+    eventually_async("a later step", || async {
         progress().await.filter(|at| *at > first)
     })
     .await;
-    eventually("a reason to wait", || async {
+    eventually_async("a reason to wait", || async {
         (task().await["waits_for"] == "a larger count").then_some(())
     })
     .await;
@@ -227,10 +227,10 @@ async fn a_sink_says_that_it_waits_for_its_group() {
             .1
             .contains(r#""waits_for":"its consumer group"#)
     };
-    eventually("a reason", || async { is_waiting().await.then_some(()) }).await;
+    eventually_async("a reason", || async { is_waiting().await.then_some(()) }).await;
     place.numbers("t", 3).await;
     taken(&place, 3).await;
-    eventually("no reason", || async {
+    eventually_async("no reason", || async {
         (!is_waiting().await).then_some(())
     })
     .await;

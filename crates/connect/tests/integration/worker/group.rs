@@ -95,7 +95,7 @@ impl Worker {
             "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        eventually(&format!("an answer to {method} {path}"), || async {
+        eventually_async(&format!("an answer to {method} {path}"), || async {
             let (status, answer) = ask(self.port, request.clone()).await;
             let answer = serde_json::from_str(&answer).unwrap_or_default();
             if status == 409 {
@@ -108,7 +108,7 @@ impl Worker {
     }
 
     pub(super) async fn is_ready(&self) {
-        eventually("the worker has joined", || async {
+        eventually_async("the worker has joined", || async {
             let (status, _) = self.ask("GET", "/health", &Value::Null).await;
             (status == 200).then_some(())
         })
@@ -117,7 +117,7 @@ impl Worker {
 
     /// Waits until a connector has this many tasks, and they run on these workers.
     pub(super) async fn runs_on(&self, connector: &str, tasks: usize, expected: &BTreeSet<String>) {
-        eventually(
+        eventually_async(
             &format!("{tasks} tasks of {connector} run on {expected:?}"),
             || async {
                 let (_, status) = self
@@ -161,7 +161,7 @@ fn numbers(count: u64) -> Value {
 
 async fn taken(world: &World, count: u64) {
     let all: BTreeSet<u64> = (0..count).collect();
-    eventually(&format!("{count} numbers"), || async {
+    eventually_async(&format!("{count} numbers"), || async {
         (world.taken().into_iter().collect::<BTreeSet<_>>() == all).then_some(())
     })
     .await;
@@ -216,7 +216,7 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
         .ask("PUT", "/connectors/numbers/stop", &Value::Null)
         .await;
     assert_eq!(status, 204);
-    eventually("the last position", || async {
+    eventually_async("the last position", || async {
         let (_, offsets) = new
             .ask("GET", "/connectors/numbers/offsets", &Value::Null)
             .await;
@@ -255,7 +255,7 @@ async fn offsets_change_once_tasks_have_ended_on_all_workers() {
     }
 
     for name in names {
-        eventually("the last position", || async {
+        eventually_async("the last position", || async {
             let (_, offsets) = ask("GET", format!("/connectors/{name}/offsets"), Value::Null).await;
             (offsets["offsets"][0]["offset"] == json!({ "next": 10 })).then_some(())
         })
@@ -335,7 +335,7 @@ async fn tasks_of_a_lost_worker_do_not_look_as_if_they_ran() {
 
     let lost = other.id();
     drop(other);
-    eventually("the tasks of the lost worker have none", || async {
+    eventually_async("the tasks of the lost worker have none", || async {
         let (_, status) = leader
             .ask("GET", "/connectors/collect/status", &Value::Null)
             .await;
@@ -397,7 +397,7 @@ async fn a_stored_configuration_that_is_refused_fails_only_its_connector() {
     let strict = Worker::with(&broker.address().to_string(), &world, "0", &policy);
     strict.runs_on("plain", 1, &[strict.id()].into()).await;
     let reason = "The 'None' policy does not allow 'linger.ms'";
-    eventually("the connector and its task have failed", || async {
+    eventually_async("the connector and its task have failed", || async {
         let (_, status) = strict
             .ask("GET", "/connectors/overriding/status", &Value::Null)
             .await;

@@ -47,7 +47,7 @@ impl Fixture {
     }
 
     async fn has_taken(&self, numbers: Range<u64>) {
-        eventually("the last number", || async {
+        eventually_async("the last number", || async {
             self.world
                 .taken()
                 .contains(&(numbers.end - 1))
@@ -61,7 +61,7 @@ impl Fixture {
         let line = format!(
             "mainstem_connect_task_{name}{{connector=\"{connector}\",task=\"0\"}} {value}\n"
         );
-        eventually(&line, || async {
+        eventually_async(&line, || async {
             self.connect
                 .metrics()
                 .await
@@ -74,7 +74,7 @@ impl Fixture {
 }
 
 async fn trace_in_state(worker: &Worker, name: &str, state: &str) -> String {
-    eventually(state, || async {
+    eventually_async(state, || async {
         let (_, task) = worker
             .ask(
                 "GET",
@@ -198,7 +198,7 @@ async fn a_group_reads_restart_delays_from_providers_and_shares_lasting_outages(
     );
     place.world.is_away.store(true, SeqCst);
     place.world.panics.store(false, SeqCst);
-    eventually("the outage in the topic of statuses", || async {
+    eventually_async("the outage in the topic of statuses", || async {
         trace_in_state(&worker, "c", "RUNNING")
             .await
             .contains("the database is away")

@@ -1,5 +1,5 @@
 //! What the HTTP ports write to the audit topic.
-use super::{Fixture, client_settings, cluster_of, eventually};
+use super::{Fixture, client_settings, cluster_of, until};
 use crate::console;
 use client::{
     Consumer, TopicPartition,
@@ -116,7 +116,7 @@ pub(super) async fn check(fixture: &mut Fixture, plain_registry: SocketAddr) {
                 .iter()
                 .all(|(key, value)| entry[key] == *value)
         };
-        eventually(&format!("the topic has {expected}"), async || {
+        until(&format!("the topic has {expected}"), async || {
             let (_, text) = fixture
                 .send(console, "admin", "GET /api/audit", &Value::Null)
                 .await;
@@ -144,7 +144,7 @@ pub(super) async fn check(fixture: &mut Fixture, plain_registry: SocketAddr) {
     );
     // The broker shares this process and writes the same entries, so a search cannot show who has written them.
     let cluster = cluster_of(&fixture.bootstrap, "admin").await;
-    eventually("the registry has written to the topic itself", async || {
+    until("the registry has written to the topic itself", async || {
         let mut consumer = Consumer::new(&cluster, Config::default());
         consumer
             .assign(

@@ -1,5 +1,5 @@
 //! Connect's REST API.
-use super::{AclOperation, AclResourceType, Fixture, eventually};
+use super::{AclOperation, AclResourceType, Fixture, until};
 use crate::connect::{self as role, Settings};
 use serde_json::{Value, json};
 use std::{fs, net::SocketAddr};
@@ -55,7 +55,7 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
     for name in ["shop-a", "other"] {
         // The follower passes it on over TLS.
         let put = format!("PUT /connectors/{name}/config");
-        eventually("it is created", async || {
+        until("it is created", async || {
             matches!(
                 fixture.send(follower, "admin", &put, &config).await.0,
                 200 | 201
@@ -64,7 +64,7 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         .await;
     }
     // One connector runs on the follower, which sends its tasks to the leader with a signature.
-    eventually("both have a task", async || {
+    until("both have a task", async || {
         let (_, all) = fixture
             .send(
                 leader,
@@ -187,7 +187,7 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
 
     let config = json!({ "connector.class": "IcebergSink", "topics": "lake-a", "iceberg.tables": "db.t", "iceberg.catalog.warehouse": warehouse });
     let stopped = json!({ "name": "lake", "config": config, "initial_state": "STOPPED" });
-    eventually("it is created", async || {
+    until("it is created", async || {
         fixture
             .send(worker, "admin", "POST /connectors", &stopped)
             .await
@@ -205,7 +205,7 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
             "lake-a",
         )
         .await;
-    eventually("it is served", async || {
+    until("it is served", async || {
         fixture.status(worker, "admin", call).await == 200
     })
     .await;
@@ -218,7 +218,7 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
             "lake-b",
         )
         .await;
-    eventually("the reader sees it", async || {
+    until("the reader sees it", async || {
         fixture.status(worker, "reader", call).await == 200
     })
     .await;

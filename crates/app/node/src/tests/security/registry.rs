@@ -1,5 +1,5 @@
 //! The schema registry's REST API.
-use super::{AclOperation, AclResourceType, Fixture, client_settings, eventually};
+use super::{AclOperation, AclResourceType, Fixture, client_settings, until};
 use crate::registry::{self as role, Settings};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -76,7 +76,7 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
             .await;
         assert_eq!(status, 200, "{text}");
     }
-    eventually("the leader says so", async || {
+    until("the leader says so", async || {
         fixture
             .send(leader, "admin", "GET /metrics", &Value::Null)
             .await

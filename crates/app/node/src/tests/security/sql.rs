@@ -2,7 +2,7 @@
 mod owners;
 pub(super) mod second_service;
 
-use super::{AclOperation, AclResourceType, Fixture, eventually};
+use super::{AclOperation, AclResourceType, Fixture, until};
 use crate::sql::{self as role, Mode, Settings};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -145,7 +145,7 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         .to_owned();
     let page = format!("POST /_sql/v1/pages/_confluent-ksql-default_query_{query}");
     assert_eq!(fixture.status(server, "", &page).await, 401);
-    eventually("the query runs, and refuses its pages", async || {
+    until("the query runs, and refuses its pages", async || {
         fixture.status(server, "reader", &page).await == 403
     })
     .await;

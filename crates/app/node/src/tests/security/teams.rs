@@ -10,7 +10,7 @@ mod statements;
 use super::{
     AclOperation::{All, Describe, Read, Write},
     AclResourceType::{Group, Topic},
-    Fixture, eventually,
+    Fixture, until,
 };
 use serde_json::{Value, json};
 use std::{
@@ -152,7 +152,7 @@ impl Platform<'_> {
     }
 
     async fn wait_for_task(&self, name: &str, part: &str) {
-        eventually(&format!("the task of {name} shows {part}"), async || {
+        until(&format!("the task of {name} shows {part}"), async || {
             let status: Value = serde_json::from_str(&self.status("admin", name).await).unwrap();
             status["tasks"].to_string().contains(part)
         })
@@ -164,7 +164,7 @@ impl Platform<'_> {
     }
 
     async fn wait_for_file(&self, file: &str, part: &str) {
-        eventually(&format!("{file} has {part}"), async || {
+        until(&format!("{file} has {part}"), async || {
             self.read(file).contains(part)
         })
         .await;

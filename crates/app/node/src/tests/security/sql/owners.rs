@@ -3,7 +3,7 @@ use super::super::{
     AclFilter,
     AclOperation::{Create, Describe, Read, Write},
     AclResourceType::Topic,
-    Fixture, eventually,
+    Fixture, until,
 };
 use serde_json::{Value, json};
 use std::{fs, net::SocketAddr};
@@ -61,7 +61,7 @@ impl Sql<'_> {
 
     pub(super) async fn until(&self, caller: &str, statement: &str, part: &str) {
         let what = format!("{statement} shows {part}");
-        eventually(&what, async || {
+        until(&what, async || {
             self.run(caller, statement).await.1.contains(part)
         })
         .await;

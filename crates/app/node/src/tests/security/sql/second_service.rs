@@ -3,7 +3,7 @@ use super::{
     super::{
         AclOperation::{Alter, Delete, Read},
         AclResourceType::{Cluster, Topic},
-        CLUSTER_NAME, Fixture, eventually,
+        CLUSTER_NAME, Fixture, until,
     },
     SERVER,
     owners::Sql,
@@ -129,8 +129,8 @@ async fn check_termination(&Sql(fixture, server): &Sql<'_>) {
     );
     assert!(exists("second-copy").await);
     fixture.allow("viewer", &[Delete], Topic, "second").await;
-    eventually("the service ends", async || terminate().await.0 == 200).await;
-    eventually("its topic is deleted", async || {
+    until("the service ends", async || terminate().await.0 == 200).await;
+    until("its topic is deleted", async || {
         !exists("second-copy").await
     })
     .await;

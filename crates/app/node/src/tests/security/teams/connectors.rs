@@ -2,7 +2,7 @@
 //!
 //! Every address here is that of a listener of this test, and each store has keys or takes them only from variables. So nothing else is
 //! contacted, even if a check is broken.
-use super::{super::AclFilter, Platform, eventually, with};
+use super::{super::AclFilter, Platform, until, with};
 use serde_json::{Value, json};
 use std::{fs, io::Write, net::TcpListener};
 
@@ -358,7 +358,7 @@ async fn check_allowed_resources(platform: &Platform<'_>) {
     let config = json!({ "connector.class": class, "topics": "north-data", "http.api.url": url });
     platform.create("north", "north-http", &config).await;
     platform.service.set_nonblocking(true).unwrap();
-    eventually("the sink connects", async || {
+    until("the sink connects", async || {
         platform.service.accept().is_ok()
     })
     .await;

@@ -6,7 +6,7 @@ use super::{
         AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
         connect::WORKER,
     },
-    Platform, eventually,
+    Platform, until,
 };
 use crate::{Node, connect, sql};
 use serde_json::{Value, json};
@@ -150,7 +150,7 @@ impl Platform<'_> {
     }
 
     async fn wait_for_response(&self, statement: &str, part: &str) {
-        eventually(&format!("{statement} shows {part}"), async || {
+        until(&format!("{statement} shows {part}"), async || {
             self.run("admin", statement).await.contains(part)
         })
         .await;
@@ -168,7 +168,7 @@ impl Platform<'_> {
         } else {
             assert!(admin.delete_acls(&[acl.into()]).await.0[0].1.is_ok());
         }
-        eventually("the ACLs have changed", async || {
+        until("the ACLs have changed", async || {
             admin.describe_acls(&acl.into()).await.unwrap().is_empty() != exists
         })
         .await;

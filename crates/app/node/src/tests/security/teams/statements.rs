@@ -1,5 +1,5 @@
 //! Each user sends every kind of SQL statement about the things of each team.
-use super::{Platform, TEAMS, USERS, eventually};
+use super::{Platform, TEAMS, USERS, until};
 use Audience::{Administrators, Readers, Team, Users};
 use serde_json::json;
 
@@ -145,7 +145,7 @@ pub(super) async fn check(platform: &Platform<'_>) {
             }
         }
 
-        eventually("the team has deleted one topic of four", async || {
+        until("the team has deleted one topic of four", async || {
             let topics = platform.fixture.admin.list_topics().await.unwrap();
             topics
                 .iter()
