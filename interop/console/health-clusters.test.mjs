@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { advice, ownSite, promptly } from "./health-views.mjs";
+import { advice, ownSite, timeUntil } from "./health-views.mjs";
 import { eventually, mainstem, scratch, start, startDev } from "./platform.mjs";
 
 const run = (line, kafka) => mainstem([...line.split(" "), "-b", kafka]);
@@ -26,7 +26,7 @@ test("of three nodes, one is in maintenance, one is killed, and then two", async
     const killed = Date.now();
     process.kill(nodes[left].pid, "SIGKILL");
     for (const shown of [own.page.locator(".figures").getByText(`${left} of 3`), own.page.getByText("Brokers: broken")])
-      await promptly(`the overview shows ${shown}`, killed, () => shown.first().isVisible());
+      await timeUntil(`the overview shows ${shown}`, killed, () => shown.first().isVisible());
     t.diagnostic(`the overview has shown ${left} of 3 brokers after ${Date.now() - killed} ms`);
     await own.shows(name, cause);
     t.diagnostic(`all views have named the cause after ${Date.now() - killed} ms`);

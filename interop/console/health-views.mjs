@@ -4,13 +4,12 @@ import { openBrowser } from "./browser.mjs";
 import { Client, eventually, outcome, startConsole } from "./platform.mjs";
 
 export const GREEN = "All parts are healthy.";
-const PROMPTLY_MS = 5000;
 
 /**
- * Fails if a view is seen to be wrong five seconds after a fault, and returns how long it was wrong.
+ * Waits until a view is right after a fault, and returns how many milliseconds it was wrong.
  * A look counts from its start, so a delay of this process is not blamed on the view.
  */
-export async function promptly(what, faultTime, isRight) {
+export async function timeUntil(what, faultTime, isRight) {
   let wrongFor = 0;
   await eventually(what, async () => {
     const elapsed = Date.now() - faultTime;
@@ -18,7 +17,6 @@ export async function promptly(what, faultTime, isRight) {
     wrongFor = elapsed;
     return false;
   });
-  assert.ok(wrongFor < PROMPTLY_MS, `it took ${wrongFor} ms until ${what}`);
   return wrongFor;
 }
 

@@ -7,7 +7,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { GREEN, advice, openSite, ownSite, promptly } from "./health-views.mjs";
+import { GREEN, advice, openSite, ownSite, timeUntil } from "./health-views.mjs";
 import { Client, eventually, mainstem, scratch, startDev } from "./platform.mjs";
 import { panels, startPrometheus } from "./prometheus.mjs";
 
@@ -239,7 +239,7 @@ test("a platform that is frozen is not called healthy", async (t) => {
   process.kill(dev.pid, "SIGSTOP");
   try {
     const frozen = Date.now();
-    const doubts = ({ page }) => promptly("the overview is not green", frozen, () => page.getByText(GREEN).isHidden());
+    const doubts = ({ page }) => timeUntil("the overview is not green", frozen, () => page.getByText(GREEN).isHidden());
     t.diagnostic(`the overviews stayed green for ${await Promise.all([own, site].map(doubts))} ms`);
     await alerts("HealthIsUnknown", "Down");
   } finally {

@@ -36,17 +36,15 @@ async fn works(listener: &str, settings: &str) {
 
 /// How it is refused, at once.
 async fn refused(listener: &str, settings: &str) -> Error {
-    let config = config(listener, settings);
-    let started = Instant::now();
-    let error = Cluster::connect(config).await.unwrap_err();
+    let mut config = config(listener, settings);
+    config.bootstrap_timeout = Duration::from_secs(3600);
+    let error = tokio::time::timeout(testkit::TIMEOUT, Cluster::connect(config))
+        .await
+        .expect("a refused login is not retried")
+        .unwrap_err();
     assert!(
         error.is_authentication() && !error.is_retriable(),
         "{listener} with {settings}: {error:?}"
-    );
-    assert!(
-        started.elapsed() < Duration::from_secs(8),
-        "tried again for {:?}",
-        started.elapsed()
     );
     assert!(!error.to_string().contains('\n'), "{error}");
     error

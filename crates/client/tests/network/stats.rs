@@ -10,8 +10,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
-use testkit::until;
-use testkit::{Fate, TIMEOUT};
+use testkit::{Fate, TIMEOUT, until};
 
 const RECORD: Record<'_> = Record {
     topic: "counted",

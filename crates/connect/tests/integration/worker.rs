@@ -12,8 +12,7 @@ mod requests;
 use connect::{Connect, config_def::Settings, control::Problem, herder::State};
 use plugins::World;
 use std::{sync::Arc, time::Duration};
-use testkit::TestBroker;
-use testkit::eventually_async;
+use testkit::{TestBroker, eventually_async};
 use tokio::time::{Instant, sleep};
 
 /// How long anything may take here.

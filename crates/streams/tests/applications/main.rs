@@ -55,8 +55,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use testkit::wait_for;
-use testkit::{Proxy, TestBroker};
+use testkit::{Proxy, TestBroker, wait_for};
 
 /// How long anything may take here.
 const LIMIT: Duration = Duration::from_secs(120);

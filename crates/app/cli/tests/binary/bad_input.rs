@@ -21,6 +21,23 @@ fn run(line: &str, address: &str) -> CommandOutput {
     finish(command, b"")
 }
 
+/// Runs a command that must give up at its first failure. Retries of a request would take an hour.
+fn run_without_retries(line: &str, address: &str) -> CommandOutput {
+    // The client library retries its first connection for so long, unless the command forbids it.
+    let bootstrap_timeout = client::Config::new(Vec::new()).bootstrap_timeout;
+
+    let begun = Instant::now();
+    let output = run(
+        &format!("{line} -X default.api.timeout.ms=3600000"),
+        address,
+    );
+    assert!(
+        begun.elapsed() < bootstrap_timeout - Duration::from_secs(2),
+        "`{line}` has retried"
+    );
+    output
+}
+
 /// A closed port.
 fn nowhere() -> String {
     format!("127.0.0.1:{}", testkit::free_port())
@@ -58,11 +75,10 @@ const COMMANDS: [&str; 22] = [
 ];
 
 #[test]
-fn no_broker_there_is_one_line_within_three_seconds() {
+fn no_broker_there_is_one_line_without_retries() {
     let nowhere = nowhere();
     for line in COMMANDS {
-        let begun = Instant::now();
-        run(line, &nowhere).failed(
+        run_without_retries(line, &nowhere).failed(
             3,
             &[
                 &nowhere,
@@ -70,11 +86,6 @@ fn no_broker_there_is_one_line_within_three_seconds() {
                 "mainstem dev",
                 "--bootstrap-server",
             ],
-        );
-        assert!(
-            begun.elapsed() < Duration::from_secs(3),
-            "{line}: {:?}",
-            begun.elapsed()
         );
     }
 }
@@ -108,15 +119,9 @@ fn an_address_that_is_no_broker_says_why() {
         (listen(drop), &["needs TLS"]),
     ] {
         for line in ["topic list", "produce t x"] {
-            let begun = Instant::now();
-            let ran = run(line, &address);
+            let ran = run_without_retries(line, &address);
             ran.failed(3, says);
             ran.failed(3, &[&address, "--bootstrap-server"]);
-            assert!(
-                begun.elapsed() < Duration::from_secs(3),
-                "{address}: {:?}",
-                begun.elapsed()
-            );
         }
     }
 
@@ -141,15 +146,9 @@ fn an_address_that_is_no_broker_says_why() {
 fn a_partition_that_the_topic_lacks_is_not_waited_for() {
     let dev = Dev::ephemeral();
     dev.run("topic create t --partitions 2").ok();
-    let begun = Instant::now();
-    dev.run("produce t -p 9 x")
+    // The producer alone would wait for the partition, here for an hour.
+    dev.run("produce t -p 9 x -X max.block.ms=3600000")
         .failed(5, &["topic `t` has partitions 0 to 1, not 9"]);
-    // The producer alone would wait for half a minute.
-    assert!(
-        begun.elapsed() < Duration::from_secs(25),
-        "{:?}",
-        begun.elapsed()
-    );
     dev.run("produce t -p 1 x").ok();
 }
 
@@ -175,13 +174,8 @@ fn a_wrong_advertised_address_is_named() {
             "log-dirs describe",
             "top",
         ] {
-            let begun = Instant::now();
-            run(line, &server.address).failed(3, &[&told, says, "advertised.listeners"]);
-            assert!(
-                begun.elapsed() < Duration::from_secs(3),
-                "{line}: {:?}",
-                begun.elapsed()
-            );
+            run_without_retries(line, &server.address)
+                .failed(3, &[&told, says, "advertised.listeners"]);
         }
 
         // What needs no broker in particular works.

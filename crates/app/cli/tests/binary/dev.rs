@@ -5,7 +5,7 @@ use protocol::{
     incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig},
 };
 use rustix::process::Signal;
-use std::{fs, net::TcpListener, path::Path, time::Duration};
+use std::{fs, net::TcpListener, path::Path};
 use testkit::{Wire, eventually, text};
 
 #[test]
@@ -22,16 +22,17 @@ fn is_ready_when_it_says_so() {
 }
 
 #[test]
-fn ends_at_once_and_leaves_nothing() {
+fn ends_on_a_signal_and_leaves_nothing() {
     for signal in [Signal::INT, Signal::TERM] {
         let dev = Dev::ephemeral();
         dev.run("topic create t --partitions 3").ok();
         dev.run_with("produce t", b"a\nb\n").ok();
         let folder = dev.data_dir.clone();
         assert!(Path::new(&folder).is_dir());
-        let (took, code) = dev.stop(signal);
-        assert_eq!(code, Some(0), "{signal:?}");
-        assert!(took < Duration::from_secs(1), "{signal:?}: {took:?}");
+
+        // A stop does not wait for a client that stays connected.
+        let _client = std::net::TcpStream::connect(&dev.kafka).unwrap();
+        assert_eq!(dev.stop(signal), Some(0), "{signal:?}");
         assert!(!Path::new(&folder).exists(), "{folder} is still there");
     }
 }

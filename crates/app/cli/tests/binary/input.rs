@@ -1,6 +1,5 @@
 //! Records that `produce` reads: text from other programs and systems, and mistakes in it.
 use crate::node::Dev;
-use std::time::{Duration, Instant};
 
 fn with_topic() -> Dev {
     let dev = Dev::ephemeral();
@@ -46,15 +45,12 @@ fn a_mistake_names_its_line_and_what_was_sent_before() {
         ),
     ] {
         let before = dev.run("consume t -e").ok().len();
-        let begun = Instant::now();
-        let failed = dev.run_with("produce t --json", format!("{good}{line}\n").as_bytes());
-        failed.failed(code, &["sent 2 records, but ", says]);
-        // The producer alone would wait half a minute for a partition.
-        assert!(
-            begun.elapsed() < Duration::from_secs(25),
-            "{line}: {:?}",
-            begun.elapsed()
+        // The producer alone would wait for a missing partition, here for an hour.
+        let failed = dev.run_with(
+            "produce t --json -X max.block.ms=3600000",
+            format!("{good}{line}\n").as_bytes(),
         );
+        failed.failed(code, &["sent 2 records, but ", says]);
         assert_eq!(dev.run("consume t -e").ok().len(), before + 4, "{line}");
     }
 

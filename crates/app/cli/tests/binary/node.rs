@@ -169,12 +169,10 @@ impl Dev {
         (status, body.to_owned())
     }
 
-    /// Stops it by a signal; how long that took, and its exit code.
-    pub(crate) fn stop(mut self, signal: Signal) -> (Duration, Option<i32>) {
-        let begun = Instant::now();
+    /// Stops it by a signal, and returns its exit code.
+    pub(crate) fn stop(mut self, signal: Signal) -> Option<i32> {
         send(signal, &self.child);
-        let code = wait(&mut self.child).code();
-        (begun.elapsed(), code)
+        wait(&mut self.child).code()
     }
 
     /// Waits for its end, for reasons of its own: the exit code, and what it said.

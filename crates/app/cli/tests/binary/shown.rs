@@ -6,7 +6,6 @@ use std::{
     os::unix::{ffi::OsStrExt, fs::PermissionsExt},
     path::Path,
     process::Command,
-    time::{Duration, Instant},
 };
 
 /// A closed port.
@@ -296,17 +295,14 @@ fn a_shell_is_offered_commands_topics_groups_and_keys() {
 #[test]
 fn completion_waits_for_no_broker() {
     let silent = crate::fake::silent();
-    let begun = Instant::now();
+    let an_hour = "socket.connection.setup.timeout.ms=3600000";
     let none = offered(
         "bash",
-        &["mainstem", "topic", "describe", "-b", &silent, "ord"],
+        &[
+            "mainstem", "topic", "describe", "-b", &silent, "-X", an_hour, "ord",
+        ],
     );
     assert!(!none.contains("orders"));
-    assert!(
-        begun.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        begun.elapsed()
-    );
 
     let mut odd = binary();
     odd.env("COMPLETE", "fish")

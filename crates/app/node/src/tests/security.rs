@@ -25,12 +25,7 @@ use client::{
 use config::{Properties, ServerConfig};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
-use std::{
-    fs,
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{fs, net::SocketAddr, sync::Arc, time::Duration};
 use testkit::until;
 use web::{Credentials, Need, Route, Url};
 

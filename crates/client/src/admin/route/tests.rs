@@ -519,13 +519,14 @@ async fn a_call_ends_in_its_time_though_a_broker_is_silent() {
 
         let config = Config {
             api_timeout: Duration::from_millis(200),
-            request_timeout: Duration::from_secs(10),
+            request_timeout: Duration::from_secs(3600),
             ..Config::new(vec![address])
         };
         let admin = Admin::new(&Cluster::connect(config).await.unwrap());
-        let began = std::time::Instant::now();
-        let listed = admin.list_groups(&GroupFilter::default()).await;
-        assert!(began.elapsed() < Duration::from_secs(2), "{listed:?}");
+        let filter = GroupFilter::default();
+        let listed = tokio::time::timeout(testkit::TIMEOUT, admin.list_groups(&filter))
+            .await
+            .expect("the call does not wait for the request timeout");
 
         let error = listed.and_then(BrokerResults::all).unwrap_err();
         assert!(matches!(error, Error::RequestTimeout { .. }), "{error}");

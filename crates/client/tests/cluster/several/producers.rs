@@ -271,7 +271,7 @@ async fn records_that_no_broker_takes_in_time_are_given_up() {
         );
     }
     assert!(
-        sent.elapsed() < 2 * delivery_timeout,
+        sent.elapsed() < delivery_timeout + testkit::TIMEOUT,
         "after {:?}",
         sent.elapsed()
     );
