@@ -486,6 +486,18 @@ fn rich() -> (MemoryFileSystem, Model) {
     let (manager, log) = fresh(&fs, config());
     let mut model = Model::default();
     let mut sequence = 0;
+
+    // Each new segment starts a checkpoint in the background. If appends went on meanwhile, the
+    // snapshots and the recovery point would differ from run to run.
+    let mut segments = 1;
+    let mut settle = || {
+        let count = segment_count(&fs);
+        if count > segments {
+            segments = count;
+            wait_until(|| has_recovery_point(&fs, log.log_end_offset()));
+        }
+    };
+
     for i in 0..60 {
         let batch = Batch {
             timestamp: i * 10,
@@ -502,9 +514,12 @@ fn rich() -> (MemoryFileSystem, Model) {
             info.first_offset.0,
             batch.stored(info.first_offset.0, epoch),
         );
+        settle();
+
         if batch.transactional {
             let (base, bytes) = abort(&log, epoch);
             model.batches.insert(base, bytes);
+            settle();
         }
 
         if i == 45 {
@@ -519,6 +534,19 @@ fn rich() -> (MemoryFileSystem, Model) {
 
     model.end = log.log_end_offset().0;
     (fs.kill(), model)
+}
+
+fn segment_count(fs: &MemoryFileSystem) -> usize {
+    fs.files()
+        .iter()
+        .filter(|(path, _)| path.extension().is_some_and(|kind| kind == "log"))
+        .count()
+}
+
+fn has_recovery_point(fs: &MemoryFileSystem, offset: Offset) -> bool {
+    fs.files().iter().any(|(path, content)| {
+        path.ends_with("recovery-point-offset-checkpoint") && checkpointed(content) == [offset.0]
+    })
 }
 
 fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
