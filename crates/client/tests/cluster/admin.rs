@@ -11,7 +11,6 @@ mod transactions;
 
 use crate::environment;
 use client::{Admin, Cluster, Error, ErrorCode};
-use std::time::Duration;
 use testkit::eventually_async;
 
 async fn admin() -> (Cluster, Admin) {

@@ -7,7 +7,7 @@ use super::{
     provision::{self, Tools},
 };
 use crate::workspace;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use std::{
     fmt::Write as _,
     fs,

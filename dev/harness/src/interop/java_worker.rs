@@ -9,7 +9,6 @@ use super::{
 };
 use crate::{bench::postgres::Postgres, workspace};
 use anyhow::Result;
-use std::env;
 
 /// What the Java worker finds in its `plugin.path`, and the judge of `Filter`.
 const ARTIFACTS: [(&str, &str, &str); 3] = [
