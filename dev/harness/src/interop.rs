@@ -195,6 +195,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
         let started = Instant::now();
         let mut session = Session::new(&tools, suite.name, options.kind, options.only.as_deref());
         session.against_kafka = options.against_kafka;
+        // Before the watchdog, so that the output is shown and the other suites go on.
+        session.script_timeout = suite.time_limit() * 3 / 4;
         let outcome = watchdog::watch(suite.name, suite.time_limit(), || (suite.run)(&mut session));
         if let Err(error) = outcome {
             session.fail("suite", &error);

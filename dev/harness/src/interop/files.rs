@@ -29,7 +29,6 @@ const AZURITE: &str = "azurite@3.37.0";
 const SEAWEEDFS: &str = "seaweedfs=4.18";
 pub(super) const HADOOP: &str = "3.5.0";
 const SPARK: &str = "4.0.1";
-const TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub(super) fn libraries(tools: &Tools) -> PathBuf {
     tools.root.join("file-libraries")
@@ -159,7 +158,7 @@ pub(super) fn run_checks(
     session: &mut Session<'_>,
     python: &mut std::process::Command,
 ) -> Result<()> {
-    let outcome = process::capture(python, b"", TIMEOUT)?;
+    let outcome = process::capture(python, b"", session.script_timeout)?;
     for line in outcome.stdout.lines() {
         let result: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
         let name = result["name"].as_str().context("a check has no name")?;

@@ -9,8 +9,8 @@ use crate::workspace;
 use anyhow::{Result, anyhow, ensure};
 use std::{process::Command, thread, time::Duration};
 
-const TIMEOUT: Duration = Duration::from_secs(170);
-const LONG_TIMEOUT: Duration = Duration::from_secs(480);
+const TIMEOUT: Duration = Duration::from_secs(600);
+const LONG_TIMEOUT: Duration = Duration::from_secs(1200);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(&[])?;

@@ -33,6 +33,8 @@ pub(super) struct Session<'a> {
     pub(super) ignored_by_cargo: usize,
     /// Whether Apache Kafka's answers are recorded anew.
     pub(super) against_kafka: bool,
+    /// How long a script may take that runs all checks of the suite.
+    pub(super) script_timeout: Duration,
     pub(super) suite: &'static str,
     pub(super) only: Option<&'a str>,
 }
@@ -53,6 +55,7 @@ impl<'a> Session<'a> {
             skipped: 0,
             ignored_by_cargo: 0,
             against_kafka: false,
+            script_timeout: CLIENT_TIMEOUT,
             suite,
             only,
         }
