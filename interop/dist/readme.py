@@ -11,7 +11,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from commands import ROOT, eventually, run, same
+from commands import ROOT, same
+
+# The workflows run this script without the harness, which sets PYTHONPATH.
+sys.path.append(str(ROOT / "interop/python"))
+
+from suitekit.processes import run
+from suitekit.waiting import eventually
 
 READING_COMMANDS = ("mainstem sql -e", "mainstem consume")
 
@@ -41,7 +47,11 @@ def five_minutes(folder: Path) -> None:
             try:
                 assert dev.stdout
                 addresses = json.loads(dev.stdout.readline())
-                keys = {"MAINSTEM_BOOTSTRAP_SERVER": "kafka", "MAINSTEM_CONNECT_URL": "connect", "MAINSTEM_SQL_URL": "sql"}
+                keys = {
+                    "MAINSTEM_BOOTSTRAP_SERVER": "kafka",
+                    "MAINSTEM_CONNECT_URL": "connect",
+                    "MAINSTEM_SQL_URL": "sql",
+                }
                 type_commands(folder, {variable: addresses[key] for variable, key in keys.items()})
             finally:
                 dev.terminate()

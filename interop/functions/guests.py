@@ -3,7 +3,10 @@
 from functools import cache
 from pathlib import Path
 
-from servers import Platform, refused, run, wait
+from servers import Platform, refused
+
+from suitekit.processes import run
+from suitekit.waiting import until_matches
 
 
 @cache
@@ -35,11 +38,17 @@ def values_of_each_type_return_unchanged(platform: Platform) -> None:
         ("STRING", "bytes", "'é😀'"),
         ("BYTES", "bytes", "'/wA='"),
         ("DECIMAL(30, 2)", "bytes", "1234567890123456789012345678.90"),
-        (nested, "bytes", "STRUCT(a := ARRAY[1E-1, 1E300, 1E0 / 3, NULL], m := MAP(1 := '/wA='), t := '2020-01-01')"),
+        (
+            nested,
+            "bytes",
+            "STRUCT(a := ARRAY[1E-1, 1E300, 1E0 / 3, NULL], m := MAP(1 := '/wA='), t := '2020-01-01')",
+        ),
     ]:
         declare(platform, f"same(x {kind}) RETURNS {kind}", export)
         given = f"CAST({value} AS {kind})"
-        found = platform.select(f"SELECT same({given}) = {given}, same(CAST(NULL AS {kind})) FROM pair;")
+        found = platform.select(
+            f"SELECT same({given}) = {given}, same(CAST(NULL AS {kind})) FROM pair;"
+        )
         assert found == [[True, None]] * 2, (kind, found)
     assert 'mainstem_wasm_calls_total{function="SAME"} 22' in platform.sql.send("GET", "/metrics")
     refused("uses the module", platform.module, "delete", "faulty")
@@ -65,7 +74,11 @@ def bad_modules_are_refused(platform: Platform) -> None:
     ]:
         (platform.folder / "bad.wasm").write_bytes(content)
         refused(expected, platform.module, "add", platform.folder / "bad.wasm")
-    refused("no module `bad`", platform.execute, "CREATE FUNCTION f() RETURNS INT LANGUAGE WASM AS 'bad';")
+    refused(
+        "no module `bad`",
+        platform.execute,
+        "CREATE FUNCTION f() RETURNS INT LANGUAGE WASM AS 'bad';",
+    )
     refused("function `absent`", declare, platform, "absent() RETURNS INT")
     refused("must have [i64] -> [i32]", declare, platform, "i32(x BIGINT) RETURNS INT")
 
@@ -84,7 +97,7 @@ def bad_results_cost_their_row(platform: Platform) -> None:
     ]:
         declare(platform, signature)
         assert platform.select(f"SELECT n, {call} FROM pair;") == [[1, None], [2, None]], call
-        wait(platform.sql.log.read_text, expected)
+        until_matches(platform.sql.log.read_text, expected)
     declare(platform, "wears_out() RETURNS INT")
     assert platform.select("SELECT wears_out() FROM pair;") == [[7], [7]]
 
@@ -101,11 +114,13 @@ def limits_fail_their_query(platform: Platform) -> None:
         declare(platform, f"{name}() RETURNS STRING")
         refused(expected, platform.select, f"SELECT IFNULL(TRY({name}()), '') FROM pair;")
     platform.execute("CREATE TABLE seen AS SELECT n, COUNT(*) AS c FROM pair GROUP BY n;")
-    capped = '(module (memory 1 2) (func (export "capped") (result i32) (memory.grow (i32.const 2))))'
+    capped = (
+        '(module (memory 1 2) (func (export "capped") (result i32) (memory.grow (i32.const 2))))'
+    )
     platform.module("add", platform.assemble("capped", capped))
     platform.execute("CREATE FUNCTION capped() RETURNS INT LANGUAGE WASM AS 'capped';")
     refused("cannot grow", platform.select, "SELECT capped() FROM pair;")
-    wait(lambda: len(platform.values("SEEN")), 2)
+    until_matches(lambda: len(platform.values("SEEN")), 2)
     platform.execute(
         "CREATE AGGREGATE drown(n INT) RETURNS STRING WITH (STATE = STRING, INITIAL = '', ADD = floods());"
     )
@@ -120,7 +135,7 @@ def limits_fail_their_query(platform: Platform) -> None:
     ]:
         refused(fuel, platform.select, query + ";")
     refused(fuel, platform.execute, "INSERT INTO pair VALUES (LEN(floods()));")
-    wait(lambda: platform.sql.send("GET", "/metrics"), "mainstem_wasm_memory_bytes 0\n")
+    until_matches(lambda: platform.sql.send("GET", "/metrics"), "mainstem_wasm_memory_bytes 0\n")
 
 
 def a_test_finds_state_between_rows(platform: Platform) -> None:
@@ -129,7 +144,9 @@ def a_test_finds_state_between_rows(platform: Platform) -> None:
         CREATE STREAM a (n INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');
         CREATE STREAM b AS SELECT counter() AS n FROM a;
         INSERT INTO a VALUES (0), (0); ASSERT VALUES b (n) VALUES (1); ASSERT VALUES b (n) VALUES (2);""")
-    refused("keeps state", run, platform.binary, "sql", "test", script, "--module", faulty(platform))
+    refused(
+        "keeps state", run, platform.binary, "sql", "test", script, "--module", faulty(platform)
+    )
 
 
 def totals_survive_a_limit_a_kill_and_a_missing_module(platform: Platform) -> None:
@@ -140,20 +157,20 @@ def totals_survive_a_limit_a_kill_and_a_missing_module(platform: Platform) -> No
     platform.execute("""TERMINATE ALL;
         CREATE AGGREGATE slow_sum(n INT) RETURNS INT WITH (STATE = INT, INITIAL = 0, ADD = slow_add);
         CREATE TABLE totals AS SELECT k, COUNT(*) AS c, slow_sum(n) AS n FROM amounts GROUP BY k;""")
-    wait(lambda: bool(platform.values("TOTALS")), True)
+    until_matches(lambda: bool(platform.values("TOTALS")), True)
     platform.produce("amounts", rows[2000:])
     for expected in ["SLOW_ADD: it needs more than mainstem.wasm.fuel", "offset"]:
-        wait(lambda: platform.execute("SHOW QUERIES EXTENDED;"), expected)
+        until_matches(lambda: platform.execute("SHOW QUERIES EXTENDED;"), expected)
     # The worker knows nothing of SQL's functions. A new version must not replace the one in the plan.
     platform.module("delete", "faulty", server=platform.connect)
     platform.module("add", platform.assemble("empty", "(module)"), "--name", "faulty")
     platform.sql.restart("mainstem.wasm.fuel=100000000", "mainstem.wasm.memory.bytes=12000000")
-    wait(lambda: platform.execute("SHOW QUERIES EXTENDED;"), "no module `faulty@")
+    until_matches(lambda: platform.execute("SHOW QUERIES EXTENDED;"), "no module `faulty@")
     platform.module("add", faulty(platform))
     totals = [[key, 2000, sum(row["n"] for row in rows[key::3])] for key in range(3)]
-    wait(lambda: sorted(platform.select("SELECT * FROM totals;")), totals)
+    until_matches(lambda: sorted(platform.select("SELECT * FROM totals;")), totals)
     # An idle instance that has leaked leaves room for other queries.
     declare(platform, "leaks() RETURNS INT")
     platform.execute("CREATE STREAM leaked AS SELECT leaks() AS n FROM pair;")
-    wait(lambda: len(platform.values("LEAKED")), 2)
+    until_matches(lambda: len(platform.values("LEAKED")), 2)
     assert platform.select("SELECT leaks() FROM pair;") == [[101], [101]]

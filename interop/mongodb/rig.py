@@ -1,17 +1,13 @@
 """Replica sets, a broker and workers on loopback. `cargo xtask interop mongodb` sets the variables that name their programs."""
 
-import atexit
 import json
 import os
 import shutil
-import socket
 import subprocess
 import tempfile
-import time
-import urllib.error
-import urllib.request
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Sequence
+from contextlib import ExitStack
+from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -24,6 +20,11 @@ from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import ConnectionFailure, WriteConcernError
 
+from suitekit import waiting
+from suitekit.ports import free_port, is_listening
+from suitekit.processes import kill, peak_memory_mib, start
+from suitekit.web import StatusError, fetch
+
 Json = dict[str, Any]
 PACKAGE = "com.mongodb.kafka.connect."
 JSON = "org.apache.kafka.connect.json.JsonConverter"
@@ -35,29 +36,16 @@ CHANGES = {"change.data.capture.handler": PACKAGE + "sink.cdc.mongodb.ChangeStre
 FREQUENT_NOOPS = "--setParameter=periodicNoopIntervalSecs=1"
 
 
-def until(what: str, is_done: Callable[[], object], seconds: float = 120) -> None:
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        with suppress(OSError, ConnectionFailure, WriteConcernError):
-            if is_done():
-                return
-        time.sleep(0.1)
-    raise AssertionError(f"no {what} after {seconds} s; the logs are in {os.environ['LOGS']}")
-
-
-def free_port() -> int:
-    """It stays bound, so that no other process gets it. A server with SO_REUSEADDR can listen there all the same."""
-    reserved = socket.socket()
-    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reserved.bind(("127.0.0.1", 0))
-    atexit.register(reserved.close)
-    return reserved.getsockname()[1]
+# These errors are usual while a server starts or a replica set elects its primary.
+until = partial(waiting.until, ignoring=(OSError, ConnectionFailure, WriteConcernError))
 
 
 def all_types() -> RawBSONDocument:
     """PyMongo cannot write undefined, symbols and pointers, so their bytes are appended."""
     options = json_util.JSONOptions(datetime_conversion=bson.DatetimeConversion.DATETIME_MS)
-    document = json_util.loads(Path(__file__).with_name("types.json").read_text("utf-8"), json_options=options)
+    document = json_util.loads(
+        Path(__file__).with_name("types.json").read_text("utf-8"), json_options=options
+    )
     del document["deprecated"]
     body = bson.encode(document)[4:-1] + b"\x06u\0\x0es\0\2\0\0\0s\0\x0cp\0\2\0\0\0c\0" + bytes(13)
     return RawBSONDocument((len(body) + 4).to_bytes(4, "little") + body)
@@ -80,16 +68,15 @@ class Server:
     def start(self) -> None:
         if not hasattr(self, "process"):
             self.stack.callback(self.kill)
-        with Path(os.environ["LOGS"], f"{type(self).__name__}-{self.port}.log").open("a") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder)
-        until("open port", lambda: socket.create_connection(("127.0.0.1", self.port)).close() is None)
+        log = Path(os.environ["LOGS"], f"{type(self).__name__}-{self.port}.log")
+        self.process = start(*self.command, log=log, stdin=subprocess.DEVNULL, cwd=self.folder)
+        until(f"open port; see {log}", lambda: is_listening(self.port))
 
     def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
+        kill(self.process)
 
     def peak_mebibytes(self) -> float:
-        return int(Path(f"/proc/{self.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
+        return peak_memory_mib(self.process.pid)
 
     def restart(self) -> None:
         self.kill()
@@ -105,12 +92,12 @@ class Mongod(Server):
     def __init__(self, stack: ExitStack, options: Sequence[str]) -> None:
         super().__init__(stack)
         (self.folder / "data").mkdir()
-        fixed = (
-            "--dbpath=data --bind_ip=127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB=0.25 --setParameter=enableTestCommands=1"
-        )
+        fixed = "--dbpath=data --bind_ip=127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB=0.25 --setParameter=enableTestCommands=1"
         self.command = [os.environ["MONGOD"], f"--port={self.port}", *fixed.split(), *options]
         self.start()
-        self.client = stack.enter_context(MongoClient(self.address, directConnection=True, w="majority"))
+        self.client = stack.enter_context(
+            MongoClient(self.address, directConnection=True, w="majority")
+        )
 
     def is_primary(self) -> bool:
         return self.client.admin.command("hello")["isWritablePrimary"]
@@ -124,13 +111,17 @@ class Mongod(Server):
 
 
 class ReplicaSet:
-    def __init__(self, stack: ExitStack, size: int = 1, options: Sequence[str] = (), name: str = "rs") -> None:
+    def __init__(
+        self, stack: ExitStack, size: int = 1, options: Sequence[str] = (), name: str = "rs"
+    ) -> None:
         self.name = name
         self.members = [Mongod(stack, [f"--replSet={name}", *options]) for _ in range(size)]
         self.initiate()
         # The hosts are out of order, which must not show in the name of an offset.
         self.uri = f"mongodb://{','.join(sorted((member.address for member in self.members), reverse=True))}/?replicaSet={name}"
-        self.client = stack.enter_context(MongoClient(self.uri, w="majority", serverSelectionTimeoutMS=120_000))
+        self.client = stack.enter_context(
+            MongoClient(self.uri, w="majority", serverSelectionTimeoutMS=120_000)
+        )
 
     def initiate(self) -> None:
         members = [
@@ -138,10 +129,18 @@ class ReplicaSet:
             for index, member in enumerate(self.members)
         ]
         timing = {"electionTimeoutMillis": 5000, "heartbeatIntervalMillis": 500}
-        self.members[0].client.admin.command("replSetInitiate", {"_id": self.name, "members": members, "settings": timing})
+        self.members[0].client.admin.command(
+            "replSetInitiate", {"_id": self.name, "members": members, "settings": timing}
+        )
         until("primary", lambda: any(member.is_primary() for member in self.members))
         # A member in its initial sync waits for a killed source, and acknowledges no write meanwhile.
-        until("initial sync", lambda: all(it.is_primary() or it.client.admin.command("hello")["secondary"] for it in self.members))
+        until(
+            "initial sync",
+            lambda: all(
+                it.is_primary() or it.client.admin.command("hello")["secondary"]
+                for it in self.members
+            ),
+        )
 
     def primary(self) -> Mongod:
         address = self.client.admin.command("hello")["me"]
@@ -157,7 +156,11 @@ class ReplicaSet:
 
     def debezium(self, database: str) -> Json:
         settings = {"mongodb.connection.string": self.uri, "database.include.list": database}
-        return {"connector.class": "io.debezium.connector.mongodb.MongoDbConnector"} | settings | WITH_SCHEMAS
+        return (
+            {"connector.class": "io.debezium.connector.mongodb.MongoDbConnector"}
+            | settings
+            | WITH_SCHEMAS
+        )
 
     def sink(self, topic: str) -> Json:
         return {
@@ -231,10 +234,16 @@ class Broker(Server):
 class Worker(Server):
     """Our worker, or under the name `theirs` Apache Kafka's with the original jars."""
 
-    def __init__(self, stack: ExitStack, broker: Broker, name: str = "ours", flush_ms: int = 500) -> None:
+    def __init__(
+        self, stack: ExitStack, broker: Broker, name: str = "ours", flush_ms: int = 500
+    ) -> None:
         super().__init__(stack)
         self.name = name
-        settings: Json = {"bootstrap.servers": broker.address, "group.id": name, "listeners": f"http://{self.address}"}
+        settings: Json = {
+            "bootstrap.servers": broker.address,
+            "group.id": name,
+            "listeners": f"http://{self.address}",
+        }
         settings |= {
             "key.converter": STRING,
             "value.converter": STRING,
@@ -242,7 +251,10 @@ class Worker(Server):
             "scheduled.rebalance.max.delay.ms": 0,
         }
         for store in ("config", "offset", "status"):
-            settings |= {f"{store}.storage.topic": f"{name}-{store}", f"{store}.storage.replication.factor": 1}
+            settings |= {
+                f"{store}.storage.topic": f"{name}-{store}",
+                f"{store}.storage.replication.factor": 1,
+            }
         if name == "theirs":
             settings |= {"plugin.path": os.environ["PLUGINS"], "plugin.discovery": "only_scan"}
             program = [
@@ -255,39 +267,42 @@ class Worker(Server):
             ]
         else:
             for client in ("", "consumer."):
-                settings |= {client + "session.timeout.ms": 3000, client + "heartbeat.interval.ms": 300}
+                settings |= {
+                    client + "session.timeout.ms": 3000,
+                    client + "heartbeat.interval.ms": 300,
+                }
             program = [os.environ["MAINSTEM"], "connect", "run"]
         self.command = [*program, self.configure(settings)]
         self.start()
         until("worker", lambda: self.request("GET", "/connectors") == [])
 
     def request(self, method: str, path: str, body: Json | None = None) -> Json:
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(
-            f"http://{self.address}{path}", data, {"Content-Type": "application/json"}, method=method
-        )
-        deadline = time.monotonic() + 120
-        while True:
+        for _ in waiting.attempts():
             try:
-                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=90) as response:
-                    return json.loads(response.read() or "{}")
-            except urllib.error.HTTPError as error:
-                message = error.read().decode()
-                if error.code != HTTPStatus.CONFLICT or "already exists" in message or time.monotonic() > deadline:
-                    raise OSError(message) from error
-            # The worker is in a rebalance.
-            time.sleep(0.1)
+                return json.loads(fetch(f"http://{self.address}{path}", body, method) or "{}")
+            except StatusError as error:
+                if error.status != HTTPStatus.CONFLICT or "already exists" in str(error):
+                    raise
+        raise TimeoutError(f"{method} {path}: the worker stays in a rebalance")
 
     def create(self, name: str, settings: Json, state: str = "RUNNING") -> None:
-        self.request("POST", "/connectors", {"name": name, "config": settings, "initial_state": state})
+        self.request(
+            "POST", "/connectors", {"name": name, "config": settings, "initial_state": state}
+        )
 
     def wait_for_status(self, name: str, text: str) -> None:
-        until(f"`{text}` in the status of {name}", lambda: text in json.dumps(self.request("GET", f"/connectors/{name}/status")))
+        until(
+            f"`{text}` in the status of {name}",
+            lambda: text in json.dumps(self.request("GET", f"/connectors/{name}/status")),
+        )
 
     def accept_loss(self, name: str, text: str) -> None:
         self.wait_for_status(name, text)
         self.wait_for_status(name, "FAILED")
-        until("accepted loss", lambda: self.request("POST", f"/connectors/{name}/accept-loss")["accepted"])
+        until(
+            "accepted loss",
+            lambda: self.request("POST", f"/connectors/{name}/accept-loss")["accepted"],
+        )
 
     def stop(self, name: str) -> None:
         self.request("PUT", f"/connectors/{name}/stop")

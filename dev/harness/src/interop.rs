@@ -40,6 +40,7 @@ pub(crate) mod mongodb;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
+mod ports;
 pub(crate) mod postgres_clients;
 pub(crate) mod process;
 mod programs;
@@ -58,6 +59,7 @@ mod streams;
 mod suites;
 mod systems;
 mod tools;
+mod watchdog;
 
 use crate::workspace;
 use anyhow::{Result, bail, ensure};
@@ -193,7 +195,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
         let started = Instant::now();
         let mut session = Session::new(&tools, suite.name, options.kind, options.only.as_deref());
         session.against_kafka = options.against_kafka;
-        if let Err(error) = (suite.run)(&mut session) {
+        // Before the watchdog, so that the output is shown and the other suites go on.
+        session.script_timeout = suite.time_limit() * 3 / 4;
+        let outcome = watchdog::watch(suite.name, suite.time_limit(), || (suite.run)(&mut session));
+        if let Err(error) = outcome {
             session.fail("suite", &error);
         }
 

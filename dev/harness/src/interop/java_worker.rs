@@ -9,7 +9,6 @@ use super::{
 };
 use crate::{bench::postgres::Postgres, workspace};
 use anyhow::Result;
-use std::env;
 
 /// What the Java worker finds in its `plugin.path`, and the judge of `Filter`.
 const ARTIFACTS: [(&str, &str, &str); 3] = [
@@ -56,7 +55,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     python
         .env(
             "PYTHONPATH",
-            env::join_paths([scripts.join("files"), datasette])?,
+            process::python_path([scripts.join("files"), datasette]),
         )
         .env("RUNTIME", session.tools.root.join("connect"))
         .env("PLUGINS", jars.join("libs"));

@@ -81,7 +81,7 @@ pub(super) fn run_cases(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_chains(session: &mut Session<'_>) -> Result<()> {
-    chains(session, Kind::Mainstem, &["--seed=1", "--rounds=6"])
+    chains(session, Kind::Mainstem, &["--rounds=6"])
 }
 
 pub(super) fn run_long_chains(session: &mut Session<'_>) -> Result<()> {
@@ -117,9 +117,10 @@ fn under_faults(session: &mut Session<'_>, kind: Kind, script: &[&str], check: &
         .arg(broker::binary())
         .arg(&broker.address);
     python.arg(session.folder("servers")).args(&script[1..]);
-    python
-        .env("PYTHONPATH", super::sql_peers::duckdb(session.tools))
-        .env("PYTHONDONTWRITEBYTECODE", "1");
+    python.env(
+        "PYTHONPATH",
+        process::python_path([super::sql_peers::duckdb(session.tools)]),
+    );
     session.check(check, || {
         process::capture(&mut python, b"", Duration::from_secs(1800))?
             .ok()

@@ -8,6 +8,7 @@ use super::{
     session::Session, shells, sql, streams, systems, tools,
 };
 use anyhow::Result;
+use std::time::Duration;
 
 pub(super) struct Suite {
     pub(super) name: &'static str,
@@ -20,6 +21,14 @@ pub(super) struct Suite {
     /// Whether it mostly waits.
     pub(super) waits: bool,
     pub(super) run: fn(&mut Session<'_>) -> Result<()>,
+}
+
+impl Suite {
+    /// Returns the time after which the suite counts as hanging. It leaves room to compile the
+    /// tests, and for the timeouts of single programs, whose errors say more.
+    pub(super) fn time_limit(&self) -> Duration {
+        Duration::from_secs(60) * (30 + 2 * self.minutes)
+    }
 }
 
 pub(super) const SUITES: &[Suite] = &[
@@ -371,7 +380,7 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sql-chains-long",
-        about: "the same with other seeds and more faults, also on Apache Kafka",
+        about: "the same with more seeds and more faults, also on Apache Kafka",
         always: false,
         needs: &[Need::Kafka],
         minutes: 40,
@@ -508,7 +517,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "released",
         about: "data that released versions have stored",
         always: true,
-        needs: &[Need::PythonClient],
+        needs: &[Need::PythonClient, Need::FileJudges, Need::Iceberg],
         minutes: 3,
         waits: true,
         run: released::run,
@@ -747,7 +756,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "java",
         about: "Apache Kafka's own tools, from topics to perf tests",
-        always: false,
+        always: true,
         needs: &[Need::Kafka],
         minutes: 5,
         waits: false,
