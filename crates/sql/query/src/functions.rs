@@ -1,40 +1,70 @@
-//! The functions and operators, as tables of signatures and bodies.
+//! The built-in functions and operators.
 //!
-//! A signature is `name alias(type, type?) result`. `?` marks an optional parameter, and `...` one that repeats.
-//! `; ` separates signatures with the same body. A final `for a b` repeats them with each of these types for `T`.
+//! Each module has a table that pairs SQL signatures with plain Rust functions:
+//!
+//! ```text
+//! ("left(text, int4) text", strict!(left)),
+//!
+//! fn left(text: &str, count: i64) -> &str { ... }
+//! ```
+//!
+//! [`signature`] explains the notation, [`adapter`] the Rust types, and [`registry`] lists the
+//! tables. A function whose work or result can be much larger than its arguments takes a [`Call`],
+//! and counts both against the limits of the query.
+mod adapter;
 mod aggregate;
 mod array;
+mod binary;
+mod call;
+mod comparison;
 mod date_part;
+mod decimal;
+mod float;
+mod integer;
 mod json;
+mod json_build;
 mod json_edit;
 pub(crate) mod json_records;
+mod json_search;
+mod like;
 mod logarithm;
-mod math;
 mod number_format;
-mod pattern;
 mod quoting;
+mod regex;
+mod registry;
+mod series;
 mod session;
+mod signature;
 mod statistics;
 pub(crate) mod streaming;
 mod string;
 mod time;
+mod time_build;
 mod time_format;
+mod window;
 
 pub(crate) use aggregate::State;
-pub(crate) use session::{Call, Session};
+pub(crate) use call::Call;
+pub(crate) use registry::overloads;
+pub use registry::reference;
+pub(crate) use session::Session;
+pub(crate) use signature::Pattern;
+pub(crate) use window::WindowFunction;
 
-use crate::{Result, Type, Value};
-use std::{
-    collections::HashMap,
-    fmt::Write,
-    sync::{Arc, LazyLock},
-};
+use crate::{Field, Result, Type, Value};
+use session::BYTES_PER_STEP;
+use std::sync::Arc;
 
-/// The values of a function that returns rows. It stays at its end.
+/// The number of array elements whose processing counts as one step.
+const ELEMENTS_PER_STEP: usize = 16;
+
+/// The values of a function that returns rows. After its end it must keep returning `None`.
 pub(crate) type Series = Box<dyn Iterator<Item = Result<Value>> + Send>;
 type Scalar = fn(&Call<'_>) -> Result<Value>;
+/// A table of signatures, each with its implementation.
 type Entries = &'static [(&'static str, Body)];
 
+/// How a function is computed.
 #[derive(Clone)]
 pub(crate) enum Body {
     /// The result is NULL if an argument is. With `setof`, it is an array of the rows.
@@ -49,90 +79,6 @@ pub(crate) enum Body {
     External,
     /// A function of persistent queries.
     Streaming(Arc<sql_plan::eval::Program>),
-}
-
-#[derive(Clone, Copy)]
-pub(crate) enum WindowFunction {
-    RowNumber,
-    Rank,
-    DenseRank,
-    PercentRank,
-    CumeDist,
-    Ntile,
-    /// `lag` with -1, and `lead` with 1.
-    Shift(isize),
-    NthValue,
-    LastValue,
-}
-
-const WINDOW_FUNCTIONS: Entries = &[
-    ("row_number() int8", Body::Window(WindowFunction::RowNumber)),
-    ("rank() int8", Body::Window(WindowFunction::Rank)),
-    ("dense_rank() int8", Body::Window(WindowFunction::DenseRank)),
-    (
-        "percent_rank() float8",
-        Body::Window(WindowFunction::PercentRank),
-    ),
-    ("cume_dist() float8", Body::Window(WindowFunction::CumeDist)),
-    ("ntile(int4) int4", Body::Window(WindowFunction::Ntile)),
-    (
-        "lag(anyelement, int4?, anyelement?) anyelement",
-        Body::Window(WindowFunction::Shift(-1)),
-    ),
-    (
-        "lead(anyelement, int4?, anyelement?) anyelement",
-        Body::Window(WindowFunction::Shift(1)),
-    ),
-    (
-        "first_value(anyelement) anyelement; nth_value(anyelement, int4) anyelement",
-        Body::Window(WindowFunction::NthValue),
-    ),
-    (
-        "last_value(anyelement) anyelement",
-        Body::Window(WindowFunction::LastValue),
-    ),
-];
-
-static CATEGORIES: &[(&str, &[Entries])] = &[
-    ("Numbers", &[math::FUNCTIONS, logarithm::FUNCTIONS]),
-    ("Strings and bytes", &[string::FUNCTIONS]),
-    ("Patterns", &[pattern::FUNCTIONS]),
-    (
-        "Formatting",
-        &[
-            quoting::FUNCTIONS,
-            time_format::FUNCTIONS,
-            number_format::FUNCTIONS,
-        ],
-    ),
-    ("Dates and times", &[time::FUNCTIONS, date_part::FUNCTIONS]),
-    ("Arrays and series", &[array::FUNCTIONS]),
-    ("JSON", &[json::FUNCTIONS, json_edit::FUNCTIONS]),
-    ("Aggregates", &[aggregate::FUNCTIONS, statistics::FUNCTIONS]),
-    ("Window functions", &[WINDOW_FUNCTIONS]),
-];
-
-/// The types that a parameter accepts, or the type of a result.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Pattern {
-    Exact(Type),
-    Any,
-    NonArray,
-    /// The common type of all such arguments, and of the elements of those for `Array`.
-    Element,
-    Array,
-}
-
-impl Pattern {
-    fn parse(name: &str) -> Self {
-        match name.trim_end_matches(['?', '.']) {
-            "any" => Self::Any,
-            "anynonarray" => Self::NonArray,
-            "anyelement" => Self::Element,
-            "anyarray" => Self::Array,
-            name => Self::Exact(Type::from_name(name).expect("a signature names known types")),
-        }
-    }
 }
 
 /// One overload of a function or an operator.
@@ -154,47 +100,12 @@ impl PartialEq for Function {
 }
 
 impl Function {
-    pub(crate) fn parse(signatures: &'static str, body: &Body) -> Vec<Arc<Self>> {
-        let (signatures, kinds) = signatures.split_once(" for ").unwrap_or((signatures, ""));
-        let mut functions = Vec::new();
-        for kind in kinds.split(' ') {
-            let pattern = |name: &str| Pattern::parse(&name.replace('T', kind));
-            for signature in signatures.split("; ") {
-                let (names, rest) = signature
-                    .split_once('(')
-                    .expect("a signature has parameters");
-                let (list, result) = rest.split_once(") ").expect("a signature has a result");
-                let parameters: Vec<_> = list.split_terminator(", ").map(pattern).collect();
-                let max_arguments = if list.contains("...") {
-                    usize::MAX
-                } else {
-                    parameters.len()
-                };
-                let columns = result
-                    .trim_start_matches("setof ")
-                    .split(", ")
-                    .map(|column| column.split_once(' ').unwrap_or(("", column)));
-                let results: Vec<_> = columns.map(|(name, kind)| (name, pattern(kind))).collect();
-
-                for name in names.split(' ') {
-                    functions.push(Arc::new(Self {
-                        name: name.replace('T', kind),
-                        parameters: parameters.clone(),
-                        arity: parameters.len() - list.matches('?').count()..=max_arguments,
-                        results: results.clone(),
-                        returns_rows: result.starts_with("setof "),
-                        body: body.clone(),
-                    }));
-                }
-            }
-        }
-        functions
-    }
-
+    /// Whether it accepts this number of arguments.
     pub(crate) fn takes(&self, count: usize) -> bool {
         self.arity.contains(&count)
     }
 
+    /// Returns the pattern for an argument. The last parameter of a variadic function repeats.
     pub(crate) fn parameter(&self, index: usize) -> Pattern {
         self.parameters[index.min(self.parameters.len() - 1)]
     }
@@ -203,6 +114,7 @@ impl Function {
         !self.returns_rows && !matches!(self.body, Body::Aggregate(_) | Body::Window(_))
     }
 
+    /// Whether each call must really run, because it has an effect or a new result every time.
     pub(crate) fn is_volatile(&self) -> bool {
         matches!(
             self.name.as_str(),
@@ -225,12 +137,13 @@ impl Function {
         )
     }
 
+    /// Computes a scalar function. One that returns rows returns an array of them here.
     pub(crate) fn run(&self, call: &Call<'_>) -> Result<Value> {
-        call.session.steps(
-            call.iter()
-                .map(|argument| argument.as_bytes().len() / 256 + argument.items().len() / 16)
-                .sum(),
-        )?;
+        let steps_for = |argument: &Value| {
+            argument.as_bytes().len() / BYTES_PER_STEP + argument.items().len() / ELEMENTS_PER_STEP
+        };
+        call.session.steps(call.iter().map(steps_for).sum())?;
+
         match &self.body {
             Body::Strict(_) | Body::Generator(_) if call.has_null() => Ok(Value::Null),
             Body::Strict(body) | Body::CalledOnNull(body) => body(call),
@@ -257,74 +170,35 @@ impl Function {
             vec![value]
         };
 
-        for row in rows.iter_mut().filter(|_| self.results.len() > 1) {
-            let field = |((name, pattern), value): (&(&str, Pattern), &Value)| {
-                let kind = if let Pattern::Exact(kind) = pattern {
-                    *kind
-                } else {
-                    call.element_kind(0)
+        if self.results.len() > 1 {
+            for row in &mut rows {
+                *row = self.to_record(call, row.items());
+            }
+        }
+        Ok(Box::new(rows.into_iter().map(Ok)))
+    }
+
+    /// Gives the columns of a row the names and types from the signature.
+    fn to_record(&self, call: &Call<'_>, columns: &[Value]) -> Value {
+        let fields = self
+            .results
+            .iter()
+            .zip(columns)
+            .map(|((name, pattern), value)| {
+                let kind = match pattern {
+                    Pattern::Exact(kind) => *kind,
+                    _ => call.kind(0).element().unwrap_or(Type::Text),
                 };
-                crate::Field {
+                Field {
                     name: Arc::from(*name),
                     kind,
                     value: value.clone(),
                 }
-            };
-            *row = Value::Record(self.results.iter().zip(row.items()).map(field).collect());
-        }
-        Ok(Box::new(rows.into_iter().map(Ok)))
+            });
+        Value::Record(fields.collect())
     }
 }
 
 pub(crate) fn is_operator(name: &str) -> bool {
     !name.contains(char::is_alphanumeric)
-}
-
-pub(crate) fn overloads(name: &str) -> &'static [Arc<Function>] {
-    static ALL: LazyLock<HashMap<String, Vec<Arc<Function>>>> = LazyLock::new(|| {
-        let mut all = HashMap::<_, Vec<_>>::new();
-        for (signatures, body) in CATEGORIES
-            .iter()
-            .flat_map(|(_, tables)| tables.iter().copied().flatten())
-        {
-            for function in Function::parse(signatures, body) {
-                all.entry(function.name.clone()).or_default().push(function);
-            }
-        }
-        all
-    });
-    ALL.get(name).map_or(&[], Vec::as_slice)
-}
-
-/// Returns the signatures of all functions and operators, as a page of Markdown.
-pub fn reference() -> String {
-    let mut page = String::from(
-        "# Functions and operators of ad-hoc queries\n\n\
-        These work as in PostgreSQL 15. [The SQL of ad-hoc queries](../sql/postgres-sql.md) has the differences.\n\n\
-        `?` marks an optional argument, `...` one that repeats, and `[]` as a name a subscript.\n\
-        `T` stands for each type in the last column, also in names: `T_agg` is `json_agg` and `jsonb_agg`.\n",
-    );
-
-    for (title, tables) in CATEGORIES {
-        _ = write!(
-            page,
-            "\n## {title}\n\n| Names | Arguments | Result | `T` |\n|---|---|---|---|\n"
-        );
-        for (signatures, _) in tables.iter().copied().flatten() {
-            let (signatures, kinds) = signatures.split_once(" for ").unwrap_or((signatures, ""));
-            for (names, rest) in signatures
-                .split("; ")
-                .filter_map(|signature| signature.split_once('('))
-            {
-                let names = names.replace(' ', "`, `").replace('|', "\\|");
-                _ = writeln!(
-                    page,
-                    "| `{names}` | {} | {} |",
-                    rest.replace(')', " |"),
-                    kinds.replace(' ', ", ")
-                );
-            }
-        }
-    }
-    page
 }

@@ -12,7 +12,8 @@ pub(crate) const DAY: i64 = 24 * HOUR;
 pub(crate) const JULIAN_EPOCH: i64 = 2_440_588;
 /// The calendar repeats after 400 years.
 pub(crate) const CYCLE_DAYS: i64 = 146_097;
-/// The days from 0000-03-01 to 1970-01-01. In a year that starts in March, the leap day is the last.
+/// The days from 0000-03-01 to 1970-01-01. In a year that starts in March, the leap day is the
+/// last.
 const MARCH_EPOCH: i64 = 719_468;
 
 pub(crate) const MONTHS: [&str; 12] = [

@@ -98,7 +98,7 @@ pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Resul
             fail!(
                 INVALID_PARAMETER_VALUE,
                 "cannot cast jsonb {} to type {to}",
-                json.type_name()
+                json.kind().name()
             )
         }
         (_, Type::Bool) => Value::Bool(value.as_int() != 0),
@@ -201,7 +201,8 @@ pub(crate) fn integer(number: Option<i64>, kind: Type) -> Result<Value> {
         .ok_or_else(|| error!(NUMERIC_VALUE_OUT_OF_RANGE, "{kind} out of range"))
 }
 
-/// Rounds to a floating-point type. An infinity or a zero that the operands do not explain is an error.
+/// Rounds to a floating-point type. An infinity or a zero that the operands do not explain is an
+/// error.
 pub(crate) fn float(
     number: f64,
     kind: Type,

@@ -143,7 +143,8 @@ fn from_container(value: Datum, kind: &SqlType) -> Value {
             )
         }
         (Datum::Struct(values), SqlType::Struct(fields)) => {
-            // As with columns, a name in upper case is shown in lower case, unless two then collide.
+            // As with columns, a name in upper case is shown in lower case, unless two then
+            // collide.
             let name = |name: &str| {
                 let lower = name.to_ascii_lowercase();
                 let is_kept = name.contains(char::is_lowercase)

@@ -17,7 +17,8 @@ pub struct Interval {
     pub micros: i64,
 }
 
-/// The spellings of each unit, of which the first is its name, and its months, days and microseconds.
+/// The spellings of each unit, of which the first is its name, and its months, days and
+/// microseconds.
 const UNITS: &[(&str, [i64; 3])] = &[
     ("hour hours h hr hrs", [0, 0, HOUR]),
     ("day days d", [0, 1, 0]),
@@ -142,7 +143,8 @@ impl Interval {
         }
     }
 
-    /// Reads PostgreSQL's form, or that of ISO 8601. A last number without a unit has `default_unit`.
+    /// Reads PostgreSQL's form, or that of ISO 8601. A last number without a unit has
+    /// `default_unit`.
     pub(crate) fn parse(text: &str, default_unit: &str) -> Result<Self> {
         let parts = match text.strip_prefix('P') {
             Some(rest) => iso_parts(rest),
@@ -206,7 +208,8 @@ impl Sum {
         Some(())
     }
 
-    /// Adds fields such as `-1:30`. The sign counts for all, and those after the first are below `limit`.
+    /// Adds fields such as `-1:30`. The sign counts for all, and those after the first are below
+    /// `limit`.
     fn add_fields(&mut self, text: &str, units: &[&str], limit: f64) -> Option<()> {
         let sign = if text.starts_with('-') { "-" } else { "" };
         for (index, field) in text

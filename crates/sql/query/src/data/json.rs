@@ -30,9 +30,35 @@ pub enum Json {
     Object {
         /// The keys and their values.
         entries: Arc<[(Arc<str>, Json)]>,
-        /// Whether it was a struct. A key then also matches in another case, as it did when the record was read.
+        /// Whether it was a struct. A key then also matches in another case, as it did when the
+        /// record was read.
         is_struct: bool,
     },
+}
+
+/// The type of a JSON value, in the order in which PostgreSQL sorts different types.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum JsonKind {
+    Null,
+    String,
+    Number,
+    Boolean,
+    Array,
+    Object,
+}
+
+impl JsonKind {
+    /// Returns the name that `json_typeof` gives it.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Null => "null",
+            Self::String => "string",
+            Self::Number => "number",
+            Self::Boolean => "boolean",
+            Self::Array => "array",
+            Self::Object => "object",
+        }
+    }
 }
 
 impl Json {
@@ -122,19 +148,19 @@ impl Json {
         !matches!(self, Self::Array(_) | Self::Object { .. })
     }
 
-    pub(crate) fn type_name(&self) -> &'static str {
-        ["null", "string", "number", "boolean", "array", "object"][self.rank()]
+    pub(crate) fn kind(&self) -> JsonKind {
+        match self {
+            Self::Null => JsonKind::Null,
+            Self::String(_) => JsonKind::String,
+            Self::Number(_) => JsonKind::Number,
+            Self::Bool(_) => JsonKind::Boolean,
+            Self::Array(_) => JsonKind::Array,
+            Self::Object { .. } => JsonKind::Object,
+        }
     }
 
     fn rank(&self) -> usize {
-        match self {
-            Self::Null => 0,
-            Self::String(_) => 1,
-            Self::Number(_) => 2,
-            Self::Bool(_) => 3,
-            Self::Array(_) => 4,
-            Self::Object { .. } => 5,
-        }
+        self.kind() as usize
     }
 
     /// Compares whole documents, among which PostgreSQL puts the empty array first.

@@ -1,7 +1,8 @@
 //! The types, with their names and OIDs.
 use std::fmt;
 
-/// A type of PostgreSQL. `Unknown` is that of a literal or parameter whose context has not decided yet.
+/// A type of PostgreSQL. `Unknown` is that of a literal or parameter whose context has not decided
+/// yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are PostgreSQL's")]
 pub enum Type {

@@ -142,7 +142,8 @@ pub(crate) fn square_root(number: &Decimal, scale: i32) -> Result<Decimal> {
     )
 }
 
-/// The scale of an inexact result near `10^exponent`: 16 significant digits, and no fewer places than the input has.
+/// The scale of an inexact result near `10^exponent`: 16 significant digits, and no fewer places
+/// than the input has.
 pub(crate) fn result_scale(exponent: i32, input_scale: i32) -> i32 {
     (16 - exponent).max(input_scale).clamp(0, 1000)
 }

@@ -126,7 +126,8 @@ fn float(number: f64, kind: Type) -> String {
         .map_or(0, |(_, fraction)| fraction.len());
     let is_plain = (-4..if is_single { 6 } else { 15 }).contains(&exponent);
 
-    // Of two texts that are equally near, PostgreSQL takes the even one. Rust does so only with a precision.
+    // Of two texts that are equally near, PostgreSQL takes the even one. Rust does so only with a
+    // precision.
     let even = if is_plain {
         format!("{number:.*}", (places as i32 - exponent).max(0) as usize)
     } else {

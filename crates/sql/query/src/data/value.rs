@@ -10,7 +10,8 @@ use std::{
 
 /// A value. Several types share a variant, so its [`Type`] is kept apart from it.
 ///
-/// NULL equals NULL and sorts last. NaN equals NaN and sorts after all numbers. Text sorts by its bytes.
+/// NULL equals NULL and sorts last. NaN equals NaN and sorts after all numbers. Text sorts by its
+/// bytes.
 #[derive(Clone, Debug, Default)]
 pub enum Value {
     /// NULL of any type.
@@ -32,7 +33,8 @@ pub enum Value {
     Date(i32),
     /// Microseconds since midnight.
     Time(i64),
-    /// Microseconds since 1970, with or without a time zone. The minimum and the maximum are the infinities.
+    /// Microseconds since 1970, with or without a time zone. The minimum and the maximum are the
+    /// infinities.
     Timestamp(i64),
     /// An `interval`.
     Interval(Interval),
@@ -212,7 +214,8 @@ impl Value {
                 Self::Numeric(number) => numeric::heap_bytes(number),
                 Self::Jsonb(json) => json.heap_bytes(),
                 Self::Array(items) => row_bytes(items),
-                // Each level of nesting doubles the quotes of the text form, and an array between two levels does so again.
+                // Each level of nesting doubles the quotes of the text form, and an array between
+                // two levels does so again.
                 Self::Record(fields) => fields
                     .iter()
                     .map(|field| {

@@ -47,7 +47,8 @@ impl Zone {
         Self(TimeZone::UTC)
     }
 
-    /// Reads the setting `TimeZone`: a name, a number of hours east of UTC, or a POSIX zone such as `GMT+2`.
+    /// Reads the setting `TimeZone`: a name, a number of hours east of UTC, or a POSIX zone such as
+    /// `GMT+2`.
     pub fn parse(name: &str) -> Result<Self> {
         match name.parse::<f64>() {
             Ok(hours) if hours.is_finite() => Self::fixed((hours * HOUR as f64) as i64),
@@ -55,7 +56,8 @@ impl Zone {
         }
     }
 
-    /// Returns the rows of `pg_timezone_names` at an instant: name, abbreviation, offset, and whether it is daylight saving time.
+    /// Returns the rows of `pg_timezone_names` at an instant: name, abbreviation, offset, and
+    /// whether it is daylight saving time.
     pub fn list(instant: i64) -> Vec<[Value; 4]> {
         let row = |name: &str| -> Option<[Value; 4]> {
             let zone = TimeZone::get(name).ok()?;

@@ -1,6 +1,7 @@
 //! Computes window functions over sorted partitions.
 //!
-//! A kept row has the partition keys, the sort keys, the inputs of each function, and the live columns.
+//! A kept row has the partition keys, the sort keys, the inputs of each function, and the live
+//! columns.
 use super::{
     Execution, Rows,
     frame::Partition,
@@ -171,6 +172,14 @@ impl<'a> Pass<'a> {
         let value_at = |index: Option<usize>| index.map(|index| self.arguments(index)[0].clone());
         let frame = || self.frame(index).map(|ranges| ranges.into_iter().flatten());
         let number = arguments.get(1).map_or(1, Value::as_int) as isize;
+        let shifted = |distance: isize| {
+            let other = index
+                .checked_add_signed(distance)
+                .filter(|other| *other < count);
+            let default = arguments.get(2);
+            Value::from(value_at(other).or_else(|| default.cloned()))
+        };
+
         Ok(match function {
             _ if arguments.get(1).is_some_and(Value::is_null) => Value::Null,
             WindowFunction::RowNumber => ordinal(index),
@@ -200,12 +209,8 @@ impl<'a> Pass<'a> {
                 }
                 _ => Value::Null,
             },
-            WindowFunction::Shift(sign) => {
-                let other = index
-                    .checked_add_signed(sign * number)
-                    .filter(|other| *other < count);
-                value_at(other).or_else(|| arguments.get(2).cloned()).into()
-            }
+            WindowFunction::Lag => shifted(-number),
+            WindowFunction::Lead => shifted(number),
             WindowFunction::NthValue if number <= 0 => {
                 fail!(
                     INVALID_ARGUMENT_FOR_NTH_VALUE,

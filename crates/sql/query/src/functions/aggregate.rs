@@ -1,12 +1,17 @@
 //! The general aggregates.
-use super::{Body, Call, Entries, json, time};
+//!
+//! As in PostgreSQL, an aggregate is a transition function, which adds a row to the [`State`] of
+//! its group, and a final function, which computes the result from that state.
+use super::{Body, Call, Entries, adapter::Variadic, json_build, time};
 use crate::{
     Result, Value,
     data::{cast, numeric, row_bytes},
 };
 use schema::data::Decimal;
 
+/// Adds a row. The call has the arguments for that row.
 type Transition = fn(&mut State, &Call<'_>) -> Result<()>;
+/// Computes the result. The call has [`State::items`] as its arguments.
 type Final = fn(&State, &Call<'_>) -> Result<Value>;
 
 #[derive(Clone, Copy)]
@@ -17,6 +22,7 @@ pub(crate) struct Aggregate {
     skips_nulls: bool,
 }
 
+/// Returns an aggregate that ignores rows with a NULL argument.
 pub(super) const fn strict(transition: Transition, result: Final) -> Body {
     Body::Aggregate(Aggregate {
         transition,
@@ -36,9 +42,12 @@ const fn called_on_null(transition: Transition, result: Final) -> Body {
 /// The rows of one group so far. Each aggregate uses the fields that it needs.
 #[derive(Default)]
 pub(crate) struct State {
+    /// The number of rows that were added.
     pub(super) count: i64,
     integer_sum: i128,
+    /// The running result, such as a sum or a minimum. It begins as NULL.
     pub(super) value: Value,
+    /// The collected arguments, or several running sums.
     pub(super) items: Vec<Value>,
 }
 
@@ -79,38 +88,33 @@ impl State {
     }
 
     pub(crate) fn result(&self, call: &Call<'_>) -> Result<Value> {
+        // Without rows, only `count` and `regr_count` have a value.
         if self.count == 0 && !call.expr.function().name.ends_with("count") {
             return Ok(Value::Null);
         }
         call.session.steps(self.items.len())?;
-        (definition(call).result)(
-            self,
-            &Call {
-                arguments: &self.items,
-                ..*call
-            },
-        )
+
+        let with_items = Call {
+            arguments: &self.items,
+            ..*call
+        };
+        (definition(call).result)(self, &with_items)
     }
 }
 
 pub(super) const FUNCTIONS: Entries = &[
     (
         "count(any?) int8; regr_count(float8, float8) int8",
-        strict(|_, _| Ok(()), |state, _| Ok(state.count.into())),
+        strict(count_only, row_count),
     ),
     (
         "sum(int2) int8; sum(int4) int8",
-        strict(add, |state, c| c.integer(state.integer_sum.try_into().ok())),
+        strict(add, sum_as_integer),
     ),
-    (
-        "sum(int8) numeric",
-        strict(add, |state, _| {
-            Ok(Value::numeric(Decimal::new(state.integer_sum, 0)))
-        }),
-    ),
+    ("sum(int8) numeric", strict(add, sum_as_numeric)),
     (
         "sum(T) T for numeric float4 float8 interval",
-        strict(add, value),
+        strict(add, running_value),
     ),
     (
         "avg(T) numeric for int2 int4 int8 numeric",
@@ -119,50 +123,70 @@ pub(super) const FUNCTIONS: Entries = &[
     ("avg(T) T for float8 interval", strict(add, average)),
     (
         "min(T) T for int2 int4 int8 numeric float4 float8 oid text bpchar",
-        strict(min, value),
+        strict(min, running_value),
     ),
     (
         "min(T) T for date time timestamp timestamptz interval anyarray",
-        strict(min, value),
+        strict(min, running_value),
     ),
     (
         "max(T) T for int2 int4 int8 numeric float4 float8 oid text bpchar",
-        strict(max, value),
+        strict(max, running_value),
     ),
     (
         "max(T) T for date time timestamp timestamptz interval anyarray",
-        strict(max, value),
+        strict(max, running_value),
     ),
-    ("bool_and every(bool) bool", strict(min, value)),
-    ("bool_or(bool) bool", strict(max, value)),
+    ("bool_and every(bool) bool", strict(min, running_value)),
+    ("bool_or(bool) bool", strict(max, running_value)),
     (
         "bit_and(T) T for int2 int4 int8",
-        strict(|state, c| bits(state, c, |old, new| old & new), value),
+        strict(bit_and, running_value),
     ),
     (
         "bit_or(T) T for int2 int4 int8",
-        strict(|state, c| bits(state, c, |old, new| old | new), value),
+        strict(bit_or, running_value),
     ),
     (
         "bit_xor(T) T for int2 int4 int8",
-        strict(|state, c| bits(state, c, |old, new| old ^ new), value),
+        strict(bit_xor, running_value),
     ),
     (
         "array_agg(anyelement) anyarray",
-        called_on_null(collect, |_, c| Ok(Value::array(c.to_vec()))),
+        called_on_null(collect, array_agg),
     ),
-    ("string_agg(text, text) text", called_on_null(collect, join)),
+    (
+        "string_agg(text, text) text",
+        called_on_null(collect, string_agg),
+    ),
     (
         "T_agg(any) T for json jsonb",
-        called_on_null(collect, |_, c| json::build_array(c, ", \n ")),
+        called_on_null(collect, json_agg),
     ),
     (
         "T_object_agg(any, any) T for json jsonb",
-        called_on_null(collect, |_, c| json::build_object(c, " ")),
+        called_on_null(collect, json_object_agg),
     ),
 ];
 
-fn value(state: &State, _: &Call<'_>) -> Result<Value> {
+/// Does nothing, because [`State::add`] counts the rows of every aggregate.
+fn count_only(_: &mut State, _: &Call<'_>) -> Result<()> {
+    Ok(())
+}
+
+fn row_count(state: &State, _: &Call<'_>) -> Result<Value> {
+    Ok(state.count.into())
+}
+
+fn sum_as_integer(state: &State, call: &Call<'_>) -> Result<Value> {
+    call.integer(state.integer_sum.try_into().ok())
+}
+
+fn sum_as_numeric(state: &State, _: &Call<'_>) -> Result<Value> {
+    Ok(Value::numeric(Decimal::new(state.integer_sum, 0)))
+}
+
+fn running_value(state: &State, _: &Call<'_>) -> Result<Value> {
     Ok(state.value.clone())
 }
 
@@ -176,11 +200,13 @@ fn add(state: &mut State, call: &Call<'_>) -> Result<()> {
     match (&mut state.value, &call[0]) {
         (_, Value::Int(number)) => state.integer_sum += i128::from(*number),
         (Value::Float(sum), Value::Float(number)) => {
+            let may_be_infinite = sum.is_infinite() || number.is_infinite();
+            let may_be_zero = true;
             state.value = cast::float(
                 *sum + number,
-                call.expr.kind,
-                sum.is_infinite() || number.is_infinite(),
-                true,
+                call.result_kind(),
+                may_be_infinite,
+                may_be_zero,
             )?;
         }
         (Value::Numeric(sum), Value::Numeric(number)) => {
@@ -194,8 +220,11 @@ fn add(state: &mut State, call: &Call<'_>) -> Result<()> {
 
 fn average(state: &State, _: &Call<'_>) -> Result<Value> {
     match &state.value {
+        // Adding 0 turns -0 into 0.
         Value::Float(sum) => Ok(((sum + 0.0) / state.count as f64).into()),
-        Value::Interval(_) => time::divide(&state.value, state.count as f64),
+        Value::Interval(sum) => {
+            time::divide_interval(*sum, state.count as f64).map(Value::Interval)
+        }
         Value::Numeric(sum) => numeric::divide(sum, &state.count.into()).map(Value::numeric),
         _ => numeric::divide(&Decimal::new(state.integer_sum, 0), &state.count.into())
             .map(Value::numeric),
@@ -203,6 +232,7 @@ fn average(state: &State, _: &Call<'_>) -> Result<Value> {
 }
 
 fn min(state: &mut State, call: &Call<'_>) -> Result<()> {
+    // NULL sorts last, so the first row always replaces it.
     if call[0] <= state.value {
         state.value = call[0].detached();
     }
@@ -216,20 +246,50 @@ fn max(state: &mut State, call: &Call<'_>) -> Result<()> {
     Ok(())
 }
 
-fn bits(state: &mut State, call: &Call<'_>, combine: fn(i64, i64) -> i64) -> Result<()> {
-    state.value = Value::Int(if state.value.is_null() {
-        call.int(0)
+fn bit_and(state: &mut State, call: &Call<'_>) -> Result<()> {
+    let bits = if state.value.is_null() {
+        !0
     } else {
-        combine(state.value.as_int(), call.int(0))
-    });
+        state.value.as_int()
+    };
+    state.value = Value::Int(bits & call[0].as_int());
     Ok(())
 }
 
-fn join(_: &State, call: &Call<'_>) -> Result<Value> {
-    let mut parts = call
-        .chunks(2)
-        .filter(|row| !row[0].is_null())
-        .flat_map(|row| [row[1].as_str(), row[0].as_str()]);
-    // The first value has no separator.
-    Ok(parts.next().map(|_| parts.collect::<String>()).into())
+/// The initial NULL counts as 0, here and in [`bit_xor`].
+fn bit_or(state: &mut State, call: &Call<'_>) -> Result<()> {
+    state.value = Value::Int(state.value.as_int() | call[0].as_int());
+    Ok(())
+}
+
+fn bit_xor(state: &mut State, call: &Call<'_>) -> Result<()> {
+    state.value = Value::Int(state.value.as_int() ^ call[0].as_int());
+    Ok(())
+}
+
+fn array_agg(state: &State, _: &Call<'_>) -> Result<Value> {
+    Ok(Value::array(state.items.clone()))
+}
+
+fn json_agg(_: &State, call: &Call<'_>) -> Result<Value> {
+    json_build::array_of(call, Variadic::of(call), ", \n ")
+}
+
+fn json_object_agg(_: &State, call: &Call<'_>) -> Result<Value> {
+    json_build::object_of(call, Variadic::of(call), " ")
+}
+
+fn string_agg(state: &State, _: &Call<'_>) -> Result<Value> {
+    let (rows, _) = state.items.as_chunks::<2>();
+    let mut rows = rows.iter().filter(|[text, _]| !text.is_null());
+    let Some([first, _]) = rows.next() else {
+        return Ok(Value::Null);
+    };
+
+    let mut out = first.as_str().to_owned();
+    for [text, separator] in rows {
+        out.push_str(separator.as_str());
+        out.push_str(text.as_str());
+    }
+    Ok(out.into())
 }

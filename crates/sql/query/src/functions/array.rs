@@ -1,264 +1,246 @@
-//! Functions of arrays, and `generate_series`.
+//! Functions of arrays. An empty array has no dimension, and all others have one.
 use super::{
-    Body::{CalledOnNull, Generator, Strict},
-    Call, Entries, Series,
-    session::count,
+    Call, Entries,
+    adapter::{Typed, Variadic, called_on_null, strict},
 };
-use crate::{Result, Value, data::numeric, error::fail};
+use crate::{Result, Type, Value, error::fail};
 use base::ColdSort;
-use std::ops::Range;
+use std::{ops::Range, slice::from_ref};
 
 pub(super) const FUNCTIONS: Entries = &[
-    (
-        "[](anyarray, int4) anyelement",
-        Strict(|c| {
-            Ok(c[0]
-                .items()
-                .get((c.int(1) - subscripts(c).start) as usize)
-                .cloned()
-                .into())
-        }),
-    ),
-    ("[](anyarray, int4, int4) anyarray", Strict(slice)),
+    ("[](anyarray, int4) anyelement", strict!(element_at)),
+    ("[](anyarray, int4, int4) anyarray", strict!(slice)),
     (
         "|| array_cat(anyarray, anyarray) anyarray",
-        CalledOnNull(|c| {
-            if c.iter().all(Value::is_null) {
-                Ok(Value::Null)
-            } else {
-                chain(c[0].items(), c[1].items())
-            }
-        }),
+        called_on_null!(concatenate),
     ),
     (
         "|| array_append(anyarray, anyelement) anyarray",
-        CalledOnNull(|c| chain(c[0].items(), &c[1..])),
+        called_on_null!(append),
     ),
     (
         "|| array_prepend(anyelement, anyarray) anyarray",
-        CalledOnNull(|c| chain(&c[..1], c[1].items())),
+        called_on_null!(prepend),
     ),
-    (
-        "@>(anyarray, anyarray) bool",
-        Strict(|c| Ok((shared(&c[1], &c[0]) == c[1].items().len()).into())),
-    ),
-    (
-        "<@(anyarray, anyarray) bool",
-        Strict(|c| Ok((shared(&c[0], &c[1]) == c[0].items().len()).into())),
-    ),
-    (
-        "&&(anyarray, anyarray) bool",
-        Strict(|c| Ok((shared(&c[0], &c[1]) > 0).into())),
-    ),
-    (
-        "cardinality(anyarray) int4",
-        Strict(|c| count(c[0].items().len())),
-    ),
-    (
-        "array_ndims(anyarray) int4",
-        Strict(|c| dimension(c, |_| Value::Int(1))),
-    ),
-    (
-        "array_dims(anyarray) text",
-        Strict(|c| {
-            dimension(c, |range| {
-                format!("[{}:{}]", range.start, range.end - 1).into()
-            })
-        }),
-    ),
-    (
-        "array_length(anyarray, int4) int4",
-        Strict(|c| dimension(c, |range| (range.end - range.start).into())),
-    ),
-    (
-        "array_lower(anyarray, int4) int4",
-        Strict(|c| dimension(c, |range| range.start.into())),
-    ),
-    (
-        "array_upper(anyarray, int4) int4",
-        Strict(|c| dimension(c, |range| (range.end - 1).into())),
-    ),
+    ("@>(anyarray, anyarray) bool", strict!(contains)),
+    ("<@(anyarray, anyarray) bool", strict!(is_contained_by)),
+    ("&&(anyarray, anyarray) bool", strict!(overlaps)),
+    ("cardinality(anyarray) int4", strict!(cardinality)),
+    ("array_ndims(anyarray) int4", strict!(ndims)),
+    ("array_dims(anyarray) text", strict!(dims)),
+    ("array_length(anyarray, int4) int4", strict!(length)),
+    ("array_lower(anyarray, int4) int4", strict!(lower)),
+    ("array_upper(anyarray, int4) int4", strict!(upper)),
     (
         "array_position(anyarray, anyelement, int4?) int4",
-        CalledOnNull(first_position),
+        called_on_null!(first_position),
     ),
     (
         "array_positions(anyarray, anyelement) int4[]",
-        CalledOnNull(|c| derived(c, &mut positions(c).map(Value::Int))),
+        called_on_null!(all_positions),
     ),
     (
         "array_remove(anyarray, anyelement) anyarray",
-        CalledOnNull(|c| {
-            derived(
-                c,
-                &mut c[0].items().iter().filter(|item| **item != c[1]).cloned(),
-            )
-        }),
+        called_on_null!(remove),
     ),
     (
         "array_replace(anyarray, anyelement, anyelement) anyarray",
-        CalledOnNull(replace),
+        called_on_null!(replace),
     ),
     (
         "array_to_string(anyarray, text, text?) text",
-        CalledOnNull(to_string),
+        called_on_null!(to_string),
     ),
-    (
-        "unnest(anyarray) setof anyelement",
-        Strict(|c| Ok(c[0].clone())),
-    ),
+    ("unnest(anyarray) setof anyelement", strict!(unnest)),
     (
         "generate_subscripts(anyarray, int4) setof int4",
-        Strict(|c| dimension(c, |range| Value::array(range.map(Value::Int).collect()))),
+        strict!(generate_subscripts),
     ),
     (
         "_pg_expandarray(anyarray) setof x anyelement, n int4",
-        Strict(numbered),
-    ),
-    (
-        "generate_series(T, T, T?) setof T for int4 int8 numeric",
-        Generator(series),
-    ),
-    (
-        "generate_series(T, T, interval) setof T for timestamp timestamptz",
-        Generator(series),
+        strict!(numbered_elements),
     ),
 ];
 
-fn subscripts(call: &Call<'_>) -> Range<i64> {
-    let first = call.kind(0).lower_bound();
-    first..first + call[0].items().len() as i64
+/// Returns the valid subscripts. They start at 1, except in `int2vector` and `oidvector`.
+fn subscripts(array: Typed<'_>) -> Range<i64> {
+    let first = array.kind.lower_bound();
+    first..first + array.value.items().len() as i64
 }
 
-/// An empty array has no dimension, and others have one.
-fn dimension(call: &Call<'_>, result: fn(Range<i64>) -> Value) -> Result<Value> {
-    Ok(Some(subscripts(call))
-        .filter(|range| !range.is_empty() && call.int_or(1, 1) == 1)
-        .map(result)
-        .into())
+/// Returns the subscripts of a dimension, if the array has that dimension.
+fn bounds(array: Typed<'_>, dimension: i64) -> Option<Range<i64>> {
+    let range = subscripts(array);
+    (dimension == 1 && !range.is_empty()).then_some(range)
 }
 
-fn slice(call: &Call<'_>) -> Result<Value> {
-    let all = subscripts(call);
-    let [start, end] = [call.int(1), call.int(2) + 1]
-        .map(|bound| (bound.clamp(all.start, all.end) - all.start) as usize);
-    chain(&call[0].items()[start..end.max(start)], &[])
+fn element_at(array: Typed<'_>, subscript: i64) -> Option<&Value> {
+    let index = usize::try_from(subscript - subscripts(array).start).ok()?;
+    array.value.items().get(index)
 }
 
-fn chain(first: &[Value], second: &[Value]) -> Result<Value> {
-    Ok(Value::array([first, second].concat()))
+fn slice(array: Typed<'_>, first: i64, last: i64) -> Vec<Value> {
+    let valid = subscripts(array);
+    let index_of =
+        |subscript: i64| (subscript.clamp(valid.start, valid.end) - valid.start) as usize;
+
+    let start = index_of(first);
+    let end = index_of(last + 1).max(start);
+    array.value.items()[start..end].to_vec()
 }
 
-/// How many elements of an array occur in another. NULL never does.
-fn shared(array: &Value, other: &Value) -> usize {
-    let mut sorted = other.items().to_vec();
+/// NULL counts as an empty array, unless both arrays are NULL.
+fn concatenate(left: Option<&[Value]>, right: Option<&[Value]>) -> Option<Vec<Value>> {
+    if left.is_none() && right.is_none() {
+        return None;
+    }
+    Some([left.unwrap_or_default(), right.unwrap_or_default()].concat())
+}
+
+fn append(array: Option<&[Value]>, element: &Value) -> Vec<Value> {
+    [array.unwrap_or_default(), from_ref(element)].concat()
+}
+
+fn prepend(element: &Value, array: Option<&[Value]>) -> Vec<Value> {
+    [from_ref(element), array.unwrap_or_default()].concat()
+}
+
+fn contains(whole: &[Value], part: &[Value]) -> bool {
+    count_shared(part, whole) == part.len()
+}
+
+fn is_contained_by(part: &[Value], whole: &[Value]) -> bool {
+    contains(whole, part)
+}
+
+fn overlaps(left: &[Value], right: &[Value]) -> bool {
+    count_shared(left, right) > 0
+}
+
+/// Counts the elements of an array that occur in another. NULL never does.
+fn count_shared(array: &[Value], other: &[Value]) -> usize {
+    let mut sorted = other.to_vec();
     sorted.cold_sort();
+
     array
-        .items()
         .iter()
         .filter(|item| !item.is_null() && sorted.binary_search(item).is_ok())
         .count()
 }
 
-fn first_position(call: &Call<'_>) -> Result<Value> {
-    let may_match = call[0]
-        .items()
-        .iter()
-        .any(|item| item.is_null() || !call[1].is_null());
-    if may_match && call.get(2).is_some_and(Value::is_null) {
-        fail!(NULL_VALUE_NOT_ALLOWED, "initial position must not be null");
-    }
-    Ok(positions(call)
-        .find(|position| *position >= call.int_or(2, 0))
-        .into())
+fn cardinality(array: &[Value]) -> usize {
+    array.len()
 }
 
-fn positions(call: &Call<'_>) -> impl Iterator<Item = i64> {
-    subscripts(call)
-        .zip(call[0].items())
-        .filter(|(_, item)| **item == call[1])
+fn ndims(array: &[Value]) -> Option<i64> {
+    (!array.is_empty()).then_some(1)
+}
+
+fn dims(array: Typed<'_>) -> Option<String> {
+    bounds(array, 1).map(|range| format!("[{}:{}]", range.start, range.end - 1))
+}
+
+fn length(array: Typed<'_>, dimension: i64) -> Option<i64> {
+    bounds(array, dimension).map(|range| range.end - range.start)
+}
+
+fn lower(array: Typed<'_>, dimension: i64) -> Option<i64> {
+    bounds(array, dimension).map(|range| range.start)
+}
+
+fn upper(array: Typed<'_>, dimension: i64) -> Option<i64> {
+    bounds(array, dimension).map(|range| range.end - 1)
+}
+
+/// `start` has at most one value. It is not an `Option`, because a NULL there differs from an
+/// omitted argument.
+fn first_position(array: Typed<'_>, wanted: &Value, start: Variadic<'_>) -> Result<Option<i64>> {
+    let start = start.values.first();
+
+    // PostgreSQL returns NULL before it looks at the start, if it can tell that nothing matches.
+    let may_match = array
+        .value
+        .items()
+        .iter()
+        .any(|item| item.is_null() || !wanted.is_null());
+    if may_match && start.is_some_and(Value::is_null) {
+        fail!(NULL_VALUE_NOT_ALLOWED, "initial position must not be null");
+    }
+
+    let start = start.map_or(0, Value::as_int);
+    Ok(positions(array, wanted).find(|position| *position >= start))
+}
+
+fn all_positions(call: &Call<'_>, array: Option<Typed<'_>>, wanted: &Value) -> Result<Value> {
+    let Some(array) = array else {
+        return Ok(Value::Null);
+    };
+
+    let found = positions(array, wanted).map(Value::Int);
+    call.session.collect(&mut found.map(Ok))
+}
+
+/// Returns the subscripts of the elements that equal `wanted`. Here NULL equals NULL.
+fn positions(array: Typed<'_>, wanted: &Value) -> impl Iterator<Item = i64> {
+    subscripts(array)
+        .zip(array.value.items())
+        .filter(move |(_, item)| *item == wanted)
         .map(|(position, _)| position)
 }
 
-/// An array, or NULL if the first argument is.
-fn derived(call: &Call<'_>, items: &mut dyn Iterator<Item = Value>) -> Result<Value> {
-    if call[0].is_null() {
-        Ok(Value::Null)
-    } else {
-        call.session.collect(&mut items.map(Ok))
-    }
-}
-
-fn replace(call: &Call<'_>) -> Result<Value> {
-    derived(
-        call,
-        &mut call[0]
-            .items()
-            .iter()
-            .map(|item| if *item == call[1] { &call[2] } else { item })
-            .cloned(),
-    )
-}
-
-fn numbered(call: &Call<'_>) -> Result<Value> {
-    derived(
-        call,
-        &mut call[0]
-            .items()
-            .iter()
-            .zip(1..)
-            .map(|(item, number)| Value::array(vec![item.clone(), Value::Int(number)])),
-    )
-}
-
-fn to_string(call: &Call<'_>) -> Result<Value> {
-    if call[0].is_null() || call[1].is_null() {
+fn remove(call: &Call<'_>, array: Option<&[Value]>, unwanted: &Value) -> Result<Value> {
+    let Some(array) = array else {
         return Ok(Value::Null);
-    }
-    let items = call[0].items().iter().filter_map(|item| {
-        if item.is_null() {
-            call.get(2)
-        } else {
-            Some(item)
-        }
-    });
-    let mut texts = items
-        .filter(|item| !item.is_null())
-        .map(|item| item.to_text(call.element_kind(0), call.zone()));
-    call.join(&mut texts, call.text(1)).map(Value::from)
+    };
+
+    let kept = array.iter().filter(|item| *item != unwanted);
+    call.session.collect(&mut kept.cloned().map(Ok))
 }
 
-fn series(call: &Call<'_>) -> Result<Series> {
-    let step = call.get(2).cloned().unwrap_or(Value::Int(1));
-    let end = call[1].clone();
-    let zone = call.zone_of(0);
-    let direction = match &step {
-        Value::Interval(step) => step.span().cmp(&0),
-        step => step.as_decimal().compare(&0.into()),
+fn replace(call: &Call<'_>, array: Option<&[Value]>, from: &Value, to: &Value) -> Result<Value> {
+    let Some(array) = array else {
+        return Ok(Value::Null);
     };
-    if direction.is_eq() {
-        fail!(INVALID_PARAMETER_VALUE, "step size cannot equal zero");
-    }
 
-    let next = move |previous: &Result<Value>| match previous.as_ref().ok()? {
-        Value::Timestamp(micros) => Some(
-            step.as_interval()
-                .add_to(*micros, &zone)
-                .map(Value::Timestamp),
-        ),
-        Value::Numeric(number) => {
-            Some(Ok(Value::numeric(numeric::add(number, &step.as_decimal()))))
-        }
-        value => value
-            .as_int()
-            .checked_add(step.as_int())
-            .map(|number| Ok(Value::Int(number))),
+    let replaced = array
+        .iter()
+        .map(|item| if item == from { to } else { item });
+    call.session.collect(&mut replaced.cloned().map(Ok))
+}
+
+/// Joins the elements. NULL is written as `null_text`, or left out if there is none.
+fn to_string(
+    call: &Call<'_>,
+    array: Option<Typed<'_>>,
+    separator: Option<&str>,
+    null_text: Option<&Value>,
+) -> Result<Option<String>> {
+    let (Some(array), Some(separator)) = (array, separator) else {
+        return Ok(None);
     };
-    Ok(Box::new(
-        std::iter::successors(Some(Ok(call[0].clone())), next).take_while(move |value| {
-            !value
-                .as_ref()
-                .is_ok_and(|value| value.cmp(&end) == direction)
-        }),
-    ))
+
+    let element_kind = array.kind.element().unwrap_or(Type::Text);
+    let mut texts = array.value.items().iter().filter_map(|item| {
+        let shown = if item.is_null() { null_text? } else { item };
+        Some(shown.to_text(element_kind, call.zone()))
+    });
+    call.join(&mut texts, separator).map(Some)
+}
+
+/// A function with `setof` returns its rows as an array, so there is nothing to do.
+fn unnest(array: &Value) -> &Value {
+    array
+}
+
+fn generate_subscripts(array: Typed<'_>, dimension: i64) -> Option<Vec<Value>> {
+    bounds(array, dimension).map(|range| range.map(Value::Int).collect())
+}
+
+/// Returns a row for each element, with its number from 1.
+fn numbered_elements(call: &Call<'_>, array: &[Value]) -> Result<Value> {
+    let rows = array
+        .iter()
+        .zip(1..)
+        .map(|(item, number)| Value::array(vec![item.clone(), Value::Int(number)]));
+    call.session.collect(&mut rows.map(Ok))
 }

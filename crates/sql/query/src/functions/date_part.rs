@@ -1,5 +1,8 @@
 //! Takes dates and times apart, and rounds them down.
-use super::{Body::Strict, Call, Entries};
+use super::{
+    Call, Entries,
+    adapter::{Typed, strict},
+};
 use crate::{
     Error, Interval, Result, Type, Value, Zone,
     data::{
@@ -13,23 +16,23 @@ use schema::data::Decimal;
 pub(super) const FUNCTIONS: Entries = &[
     (
         "extract(text, T) numeric for date time timestamp timestamptz interval",
-        Strict(extract),
+        strict!(extract),
     ),
     (
         "date_part(text, T) float8 for date time timestamp timestamptz interval",
-        Strict(extract),
+        strict!(extract),
     ),
     (
         "date_trunc(text, T) T for timestamp timestamptz interval",
-        Strict(|c| truncate(c, &c.zone_of(1))),
+        strict!(date_trunc),
     ),
     (
         "date_trunc(text, timestamptz, text) timestamptz",
-        Strict(|c| truncate(c, &Zone::in_query(c.text(2))?)),
+        strict!(date_trunc_in_zone),
     ),
     (
         "date_bin(interval, T, T) T for timestamp timestamptz",
-        Strict(bin),
+        strict!(date_bin),
     ),
 ];
 
@@ -46,50 +49,52 @@ const FIELDS: [&str; 9] = [
     "timezone_minute",
 ];
 
-fn unrecognized(call: &Call<'_>) -> Error {
+fn unrecognized(unit: &str, kind: Type) -> Error {
     error!(
         INVALID_PARAMETER_VALUE,
-        "unit \"{}\" not recognized for type {}",
-        call.text(0),
-        call.kind(1)
+        "unit \"{unit}\" not recognized for type {kind}"
     )
 }
 
-fn unsupported(call: &Call<'_>) -> Error {
+fn unsupported(unit: &str, kind: Type) -> Error {
     error!(
         FEATURE_NOT_SUPPORTED,
-        "unit \"{}\" not supported for this {}",
-        call.text(0),
-        call.kind(1)
+        "unit \"{unit}\" not supported for this {kind}"
     )
 }
 
-fn extract(call: &Call<'_>) -> Result<Value> {
+/// Returns the canonical name of a field, such as `minute` for `MINS`.
+fn canonical_field(name: &str) -> Option<&'static str> {
     let field = FIELDS
         .into_iter()
-        .find(|field| field.eq_ignore_ascii_case(call.text(0)));
-    let field = field
-        .or_else(|| Some(interval::unit(call.text(0))?.0))
-        .ok_or_else(|| unrecognized(call))?;
-    let number = call.int(1);
-    let is_exact = call.expr.kind == Type::Numeric;
-    let result = match (&call[1], field) {
+        .find(|field| field.eq_ignore_ascii_case(name));
+    field.or_else(|| interval::unit(name).map(|(unit, _)| unit))
+}
+
+/// Computes `extract`, which returns `numeric`, and `date_part`, which returns `float8`.
+fn extract(call: &Call<'_>, name: &str, source: Typed<'_>) -> Result<Value> {
+    let field = canonical_field(name).ok_or_else(|| unrecognized(name, source.kind))?;
+    let number = source.value.as_int();
+    let is_exact = call.result_kind() == Type::Numeric;
+
+    let result = match (source.value, field) {
         (value, _) if is_infinite(value) => None,
         (Value::Interval(interval), _) => interval_field(*interval, field),
         (Value::Date(_), "epoch") => Some((number * (DAY / SECOND)).into()),
         (_, "epoch") => Some(Decimal::new(number.into(), 6)),
+        // Only `date_part` takes a date for its midnight, and so has fields such as the hour.
         (Value::Date(_), _) => date_field(number, field)
             .map(Decimal::from)
             .or_else(|| time_field(0, field).filter(|_| !is_exact)),
         (Value::Time(_), _) => time_field(number, field),
-        _ => timestamp_field(
-            number,
-            (call.kind(1) == Type::TimestampTz).then(|| call.zone().offset(number)),
-            field,
-        ),
+        _ => {
+            let has_zone = source.kind == Type::TimestampTz;
+            let offset = has_zone.then(|| call.zone().offset(number));
+            timestamp_field(number, offset, field)
+        }
     };
 
-    let result = result.ok_or_else(|| unsupported(call))?;
+    let result = result.ok_or_else(|| unsupported(name, source.kind))?;
     Ok(if is_exact {
         Value::numeric(result)
     } else {
@@ -97,6 +102,7 @@ fn extract(call: &Call<'_>) -> Result<Value> {
     })
 }
 
+/// Returns a field of a timestamp. `offset` is that of its time zone, if it has one.
 fn timestamp_field(micros: i64, offset: Option<i64>, field: &str) -> Option<Decimal> {
     let (days, time) = calendar::split(micros.saturating_add(offset.unwrap_or(0)));
     Some(match field {
@@ -123,9 +129,12 @@ fn time_field(micros: i64, field: &str) -> Option<Decimal> {
     Some(Decimal::new(number.into(), scale))
 }
 
+/// Returns a field of the date that is `days` after 1970-01-01.
 pub(super) fn date_field(days: i64, field: &str) -> Option<i64> {
     let Date { year, month, day } = Date::from_days(days);
-    let skip_zero = |number: i64| number - i64::from(number <= 0);
+    // There is no year, century or millennium 0: the one before 1 is -1.
+    let skip_zero = |number: i64| if number <= 0 { number - 1 } else { number };
+
     Some(match field {
         "day" => day,
         "month" => month,
@@ -156,44 +165,60 @@ fn interval_field(interval: Interval, field: &str) -> Option<Decimal> {
         "month" => (months % 12).into(),
         "quarter" => (months % 12 / 3 + 1).into(),
         "year" | "decade" | "century" | "millennium" => {
-            (months / interval::unit(field)?.1[0]).into()
+            let (_, [months_per_unit, ..]) = interval::unit(field)?;
+            (months / months_per_unit).into()
         }
         _ => time_field(interval.micros, field)?,
     })
 }
 
-fn truncate(call: &Call<'_>, zone: &Zone) -> Result<Value> {
-    let (unit, length) = interval::unit(call.text(0)).ok_or_else(|| unrecognized(call))?;
-    match &call[1] {
-        Value::Interval(_) if unit == "week" => return Err(unsupported(call)),
-        Value::Interval(interval) => return Ok(Value::Interval(interval.truncated(length))),
-        value if is_infinite(value) => return Ok(value.clone()),
-        _ => {}
-    }
-
-    let (days, time) = calendar::split(zone.to_local(call.int(1)));
-    let days = match length {
-        [0, 0, micros] => return Ok(Value::Timestamp(call.int(1).saturating_sub(time % micros))),
-        [0, 1, _] => days,
-        [0, ..] => days - weekday(days),
-        [months, ..] => {
-            let date = Date::from_days(days);
-            let first_year = i64::from(matches!(unit, "century" | "millennium"));
-            month_start(
-                first_year,
-                (12 * (date.year - first_year) + date.month - 1).div_euclid(months) * months + 1,
-            )
-        }
-    };
-    Ok(Value::Timestamp(
-        zone.to_instant(calendar::timestamp(days, 0)?),
-    ))
+fn date_trunc(call: &Call<'_>, unit: &str, source: Typed<'_>) -> Result<Value> {
+    truncate(unit, source, &call.zone_for(source.kind))
 }
 
-fn bin(call: &Call<'_>) -> Result<Value> {
-    let stride = call[0].as_interval();
-    if is_infinite(&call[1]) {
-        return Ok(call[1].clone());
+fn date_trunc_in_zone(unit: &str, source: Typed<'_>, zone: &str) -> Result<Value> {
+    truncate(unit, source, &Zone::in_query(zone)?)
+}
+
+fn truncate(name: &str, source: Typed<'_>, zone: &Zone) -> Result<Value> {
+    let (unit, length) = interval::unit(name).ok_or_else(|| unrecognized(name, source.kind))?;
+    let instant = match source.value {
+        Value::Interval(_) if unit == "week" => return Err(unsupported(name, source.kind)),
+        Value::Interval(interval) => return Ok(Value::Interval(interval.truncated(length))),
+        value if is_infinite(value) => return Ok(value.clone()),
+        value => value.as_int(),
+    };
+
+    let [unit_months, unit_days, unit_micros] = length;
+    let (days, time) = calendar::split(zone.to_local(instant));
+    if unit_months == 0 && unit_days == 0 {
+        return Ok(Value::Timestamp(instant.saturating_sub(time % unit_micros)));
+    }
+
+    let first_day = match unit {
+        "day" => days,
+        "week" => days - weekday(days),
+        // These begin with years such as 2001, while a decade begins with 2000.
+        "century" | "millennium" => period_start(days, unit_months, 1),
+        _ => period_start(days, unit_months, 0),
+    };
+    let midnight = calendar::timestamp(first_day, 0)?;
+    Ok(Value::Timestamp(zone.to_instant(midnight)))
+}
+
+/// Returns the first day of the period that contains a day. Periods are counted from January of
+/// `first_year`.
+fn period_start(days: i64, period_months: i64, first_year: i64) -> i64 {
+    let date = Date::from_days(days);
+    let months = 12 * (date.year - first_year) + date.month - 1;
+    let whole_periods = months.div_euclid(period_months);
+    month_start(first_year, whole_periods * period_months + 1)
+}
+
+/// Rounds a timestamp down to a whole number of strides from `origin`.
+fn date_bin(stride: Interval, source: &Value, origin: &Value) -> Result<Value> {
+    if is_infinite(source) {
+        return Ok(source.clone());
     }
 
     if stride.months != 0 {
@@ -203,19 +228,18 @@ fn bin(call: &Call<'_>) -> Result<Value> {
         );
     }
 
-    if stride.span() <= 0 || is_infinite(&call[2]) {
+    if stride.span() <= 0 || is_infinite(origin) {
         fail!(
             DATETIME_FIELD_OVERFLOW,
             "the stride must be greater than zero, and the origin finite"
         );
     }
 
-    let [time, origin] = [1, 2].map(|index| i128::from(call.int(index)));
-    calendar::timestamp(
-        0,
-        (time - (time - origin).rem_euclid(stride.span()))
-            .try_into()
-            .unwrap_or(i64::MIN),
-    )
-    .map(Value::Timestamp)
+    let time = i128::from(source.as_int());
+    let since_origin = time - i128::from(origin.as_int());
+    let bin_start = time - since_origin.rem_euclid(stride.span());
+
+    // The calendar reports the minimum as out of range.
+    let micros = bin_start.try_into().unwrap_or(i64::MIN);
+    calendar::timestamp(0, micros).map(Value::Timestamp)
 }

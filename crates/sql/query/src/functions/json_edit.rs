@@ -1,34 +1,25 @@
 //! Makes changed copies of `jsonb` documents.
 use super::{
-    Body::Strict,
     Call, Entries,
-    json::{as_items, checked_document, is_string, position},
+    adapter::strict,
+    json::{as_items, position},
+    json_build::checked_document,
+    json_search::is_string,
 };
 use crate::{Json, Result, Value, data::json::quote, error::fail};
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("||(jsonb, jsonb) jsonb", Strict(concatenate)),
-    ("-(jsonb, text) jsonb", Strict(|c| remove_keys(c, &c[1..]))),
-    (
-        "-(jsonb, text[]) jsonb",
-        Strict(|c| remove_keys(c, c[1].items())),
-    ),
-    ("-(jsonb, int4) jsonb", Strict(remove_index)),
-    (
-        "#-(jsonb, text[]) jsonb",
-        Strict(|c| edit(container(c)?, c[1].items(), Change::Remove).map(Value::Jsonb)),
-    ),
-    ("jsonb_set(jsonb, text[], jsonb, bool?) jsonb", Strict(set)),
-    (
-        "jsonb_strip_nulls(jsonb) jsonb",
-        Strict(|c| Ok(Value::Jsonb(strip_nulls(c[0].as_json())))),
-    ),
-    (
-        "jsonb_pretty(jsonb) text",
-        Strict(|c| pretty(c, c[0].as_json(), "\n").map(Value::from)),
-    ),
+    ("||(jsonb, jsonb) jsonb", strict!(concatenate)),
+    ("-(jsonb, text) jsonb", strict!(remove_key)),
+    ("-(jsonb, text[]) jsonb", strict!(remove_keys)),
+    ("-(jsonb, int4) jsonb", strict!(remove_index)),
+    ("#-(jsonb, text[]) jsonb", strict!(remove_path)),
+    ("jsonb_set(jsonb, text[], jsonb, bool?) jsonb", strict!(set)),
+    ("jsonb_strip_nulls(jsonb) jsonb", strict!(strip_nulls)),
+    ("jsonb_pretty(jsonb) text", strict!(pretty)),
 ];
 
+/// What happens to the member at the end of a path.
 #[derive(Clone, Copy)]
 enum Change<'a> {
     Remove,
@@ -36,30 +27,32 @@ enum Change<'a> {
     ReplaceOrAdd(&'a Json),
 }
 
-fn container<'a>(call: &Call<'a>) -> Result<&'a Json> {
-    match call.arguments[0].as_json() {
-        json if json.is_scalar() => {
-            fail!(
-                INVALID_PARAMETER_VALUE,
-                "cannot change a part of the scalar {json}"
-            )
-        }
-        json => Ok(json),
+fn require_container(json: &Json) -> Result<()> {
+    if json.is_scalar() {
+        fail!(
+            INVALID_PARAMETER_VALUE,
+            "cannot change a part of the scalar {json}"
+        );
     }
+    Ok(())
 }
 
-fn concatenate(call: &Call<'_>) -> Result<Value> {
-    Ok(Value::Jsonb(match (call[0].as_json(), call[1].as_json()) {
-        (left @ Json::Object { .. }, right @ Json::Object { .. }) => merge(call, left, right)?,
-        (left, right) => Json::Array([as_items(left), as_items(right)].concat().into()),
-    }))
+fn concatenate(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
+    if let (Json::Object { .. }, Json::Object { .. }) = (left, right) {
+        return merge(call, left, right);
+    }
+
+    let items = [as_items(left), as_items(right)].concat();
+    Ok(Json::Array(items.into()))
 }
 
-/// A key of the right side replaces the one that it matches, also in another case if either side is a struct.
+/// Merges two objects. A key on the right replaces the same key on the left. If either side is a
+/// struct, keys are compared without regard to case.
 fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
     if !left.is_struct() && !right.is_struct() {
         return Ok(Json::object([left.entries(), right.entries()].concat()));
     }
+
     let mut entries = right.entries().to_vec();
     for entry in left.entries() {
         call.session.steps(right.entries().len())?;
@@ -76,48 +69,74 @@ fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
     Ok(model.with_entries(entries))
 }
 
-fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
-    let json = container(call)?;
+fn remove_key(call: &Call<'_>, json: &Json, key: &Value) -> Result<Json> {
+    remove_keys(call, json, std::slice::from_ref(key))
+}
+
+/// Removes keys from an object, or equal strings from an array.
+fn remove_keys(call: &Call<'_>, json: &Json, keys: &[Value]) -> Result<Json> {
+    require_container(json)?;
+
     let mut items = json.items().to_vec();
     let mut entries = json.entries().to_vec();
     for key in keys.iter().filter(|key| !key.is_null()).map(Value::as_str) {
         call.session.steps(items.len() + entries.len())?;
         items.retain(|item| !is_string(item, key));
-        entries.retain(|entry| Some(&entry.0) != json.entry(key).map(|found| &found.0));
+        entries.retain(|(name, _)| Some(&**name) != stored_key(json, key));
     }
-    Ok(Value::Jsonb(if let Json::Array(_) = json {
-        Json::Array(items.into())
-    } else {
-        json.with_entries(entries)
-    }))
+
+    match json {
+        Json::Array(_) => Ok(Json::Array(items.into())),
+        _ => Ok(json.with_entries(entries)),
+    }
 }
 
-fn remove_index(call: &Call<'_>) -> Result<Value> {
-    let array @ Json::Array(_) = container(call)? else {
+/// Returns a key as the object spells it, which in a struct can be in another case.
+fn stored_key<'a>(object: &'a Json, key: &str) -> Option<&'a str> {
+    object.entry(key).map(|(name, _)| &**name)
+}
+
+fn remove_index(json: &Json, index: i64) -> Result<Json> {
+    require_container(json)?;
+    if !matches!(json, Json::Array(_)) {
         fail!(
             INVALID_PARAMETER_VALUE,
             "cannot delete from object using integer index"
-        )
-    };
-    edit(array, &[call.output(1).into()], Change::Remove).map(Value::Jsonb)
+        );
+    }
+
+    edit(json, &[index.to_string().into()], Change::Remove)
 }
 
-fn set(call: &Call<'_>) -> Result<Value> {
-    let change = if call.get(3).is_none_or(Value::is_true) {
-        Change::ReplaceOrAdd
+fn remove_path(json: &Json, path: &[Value]) -> Result<Json> {
+    require_container(json)?;
+    edit(json, path, Change::Remove)
+}
+
+fn set(
+    call: &Call<'_>,
+    json: &Json,
+    path: &[Value],
+    new_value: &Json,
+    create_if_missing: Option<bool>,
+) -> Result<Value> {
+    require_container(json)?;
+
+    let change = if create_if_missing.unwrap_or(true) {
+        Change::ReplaceOrAdd(new_value)
     } else {
-        Change::Replace
+        Change::Replace(new_value)
     };
-    checked_document(
-        call,
-        edit(container(call)?, call[1].items(), change(call[2].as_json()))?,
-    )
+    checked_document(call, edit(json, path, change)?)
 }
 
+/// Returns a copy with a change at the end of a path. A path that leads nowhere changes nothing.
 fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
     let Some((key, rest)) = path.split_first() else {
         return Ok(json.clone());
     };
+
+    // Maps the member at `key` to its new value. `None` is a missing member.
     let changed = |old: Option<&Json>| match (old, change) {
         _ if !rest.is_empty() => old.map(|old| edit(old, rest, change)).transpose(),
         (_, Change::Remove) | (None, Change::Replace(_)) => Ok(None),
@@ -130,7 +149,7 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
     Ok(match json {
         Json::Object { entries, .. } => {
             let mut entries = entries.to_vec();
-            entries.retain(|entry| Some(&entry.0) != json.entry(key).map(|found| &found.0));
+            entries.retain(|(name, _)| Some(&**name) != stored_key(json, key));
             entries.extend(changed(json.get(key))?.map(|value| (key.as_str().into(), value)));
             json.with_entries(entries)
         }
@@ -141,15 +160,18 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
                     "the path element \"{key}\" is not an integer"
                 )
             };
-            let found = position(index, items.len());
-            let (before, after) =
-                items.split_at(found.unwrap_or(if index < 0 { 0 } else { items.len() }));
-            let (old, after) = after.split_at(found.is_some().into());
-            Json::Array(
-                [before, changed(old.first())?.as_slice(), after]
-                    .concat()
-                    .into(),
-            )
+
+            // An index outside the array adds an element at the nearer end.
+            let replaced = match position(index, items.len()) {
+                Some(found) => found..found + 1,
+                None if index < 0 => 0..0,
+                None => items.len()..items.len(),
+            };
+            let before = &items[..replaced.start];
+            let after = &items[replaced.end..];
+            let new = changed(items[replaced].first())?;
+
+            Json::Array([before, new.as_slice(), after].concat().into())
         }
         _ => json.clone(),
     })
@@ -171,35 +193,29 @@ fn strip_nulls(json: &Json) -> Json {
     }
 }
 
-fn pretty(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
+fn pretty(call: &Call<'_>, json: &Json) -> Result<String> {
+    indented(call, json, "\n")
+}
+
+/// Writes each member on a line of its own. `new_line` includes the indentation of `json` itself.
+fn indented(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
     let (mut out, close) = match json {
         Json::Array(_) => (String::from('['), "]"),
         Json::Object { .. } => (String::from('{'), "}"),
         _ => return Ok(json.to_string()),
     };
+
+    let items = json.items().iter().map(|item| (String::new(), item));
     let inner = format!("{new_line}    ");
     let entries = json
         .entries()
         .iter()
         .map(|(key, value)| (quote(key) + ": ", value));
 
-    for (index, (label, value)) in json
-        .items()
-        .iter()
-        .map(|item| (String::new(), item))
-        .chain(entries)
-        .enumerate()
-    {
-        call.append(
-            &mut out,
-            &[
-                if index > 0 { "," } else { "" },
-                &inner,
-                &label,
-                &pretty(call, value, &inner)?,
-            ]
-            .concat(),
-        )?;
+    for (index, (label, value)) in items.chain(entries).enumerate() {
+        let comma = if index > 0 { "," } else { "" };
+        let value = indented(call, value, &inner)?;
+        call.append(&mut out, &[comma, &inner, &label, &value].concat())?;
     }
     Ok(out + new_line + close)
 }

@@ -1,53 +1,53 @@
-//! Roots, powers and logarithms. For `numeric` they are series in fixed-point arithmetic with guard digits.
-use super::{Body::Strict, Call, Entries, math::inexact};
+//! Roots, powers and logarithms.
+//!
+//! For `numeric`, each function first estimates the size of its result, because PostgreSQL derives
+//! the scale from that.
+mod fixed_point;
+
+use super::{Call, Entries, adapter::strict, float::check_range};
 use crate::{
     Result, Value,
     data::numeric::{self, Rounding::HalfUp, result_scale},
     error::fail,
 };
-use num_bigint::BigInt;
+use fixed_point::{digits_of_exp, digits_of_ln, exp, ln};
 use schema::data::Decimal;
-use std::f64::consts::LOG10_E;
+use std::cmp::Ordering;
 
-const GUARD_DIGITS: i32 = 30;
 /// The work of a series, in the steps that are counted between checks for an interrupt.
 const SERIES_STEPS: usize = 256;
+/// A power with fewer digits and an integer exponent is computed exactly, by multiplication.
+const MAX_EXACT_POWER_DIGITS: usize = 2000;
+/// The scale of zero to a power that is not a small integer.
+const ZERO_POWER_SCALE: i32 = 16;
 
 pub(super) const FUNCTIONS: Entries = &[
     (
         "|/ sqrt(float8) float8; sqrt(numeric) numeric",
-        Strict(square_root),
+        strict!(square_root),
     ),
-    ("^ power pow(T, T) T for numeric float8", Strict(power)),
-    (
-        "exp(float8) float8",
-        Strict(|c| inexact(c, c.float(0).exp(), false)),
-    ),
-    (
-        "ln(float8) float8",
-        Strict(|c| check_positive(c).map(|()| c.float(0).ln().into())),
-    ),
-    (
-        "log log10(float8) float8",
-        Strict(|c| check_positive(c).map(|()| c.float(0).log10().into())),
-    ),
-    ("exp(numeric) numeric", Strict(exponential)),
-    ("ln(numeric) numeric", Strict(natural_logarithm)),
+    ("^ power pow(T, T) T for numeric float8", strict!(power)),
+    ("exp(float8) float8", strict!(float_exp)),
+    ("ln(float8) float8", strict!(float_ln)),
+    ("log log10(float8) float8", strict!(float_log10)),
+    ("exp(numeric) numeric", strict!(exponential)),
+    ("ln(numeric) numeric", strict!(natural_logarithm)),
     (
         "log log10(numeric) numeric; log(numeric, numeric) numeric",
-        Strict(logarithm),
+        strict!(logarithm),
     ),
 ];
 
-fn sign(value: &Value) -> i8 {
+/// Compares a `numeric` or a float with zero. NaN is greater.
+fn sign(value: &Value) -> Ordering {
     match value {
-        Value::Numeric(number) => number.compare(&0.into()) as i8,
-        _ => value.cmp(&Value::Float(0.0)) as i8,
+        Value::Numeric(number) => number.compare(&0.into()),
+        _ => value.cmp(&Value::Float(0.0)),
     }
 }
 
-fn check_positive(call: &Call<'_>) -> Result<()> {
-    if call.iter().any(|value| sign(value) <= 0) {
+fn check_positive(number: &Value) -> Result<()> {
+    if sign(number).is_le() {
         fail!(
             INVALID_ARGUMENT_FOR_LOGARITHM,
             "cannot take logarithm of zero or of a negative number"
@@ -56,200 +56,140 @@ fn check_positive(call: &Call<'_>) -> Result<()> {
     Ok(())
 }
 
-fn square_root(call: &Call<'_>) -> Result<Value> {
-    if sign(&call[0]) < 0 {
+fn square_root(number: &Value) -> Result<Value> {
+    if sign(number).is_lt() {
         fail!(
             INVALID_ARGUMENT_FOR_POWER,
             "cannot take square root of a negative number"
         );
     }
-
-    let Value::Numeric(number) = &call[0] else {
-        return Ok(call.float(0).sqrt().into());
+    let Value::Numeric(number) = number else {
+        return Ok(number.as_float().sqrt().into());
     };
-    numeric::square_root(
-        number,
-        result_scale(
-            numeric::exponent(number).div_euclid(4) * 2 + 1,
-            number.scale(),
-        ),
-    )
-    .map(Value::numeric)
+
+    // The root has half as many digits. PostgreSQL counts them in groups of four.
+    let digits = numeric::exponent(number).div_euclid(4) * 2 + 1;
+    numeric::square_root(number, result_scale(digits, number.scale())).map(Value::numeric)
 }
 
-fn exponential(call: &Call<'_>) -> Result<Value> {
-    call.session.steps(SERIES_STEPS)?;
-    let number = call[0].as_decimal();
-    exp(
-        &number,
-        result_scale(digits_of_exp(number.to_f64())?, number.scale()),
-    )
-    .map(Value::numeric)
+fn float_exp(call: &Call<'_>, exponent: f64) -> Result<Value> {
+    check_range(call, exponent.exp())
 }
 
-fn natural_logarithm(call: &Call<'_>) -> Result<Value> {
-    check_positive(call)?;
+fn float_ln(number: f64) -> Result<f64> {
+    check_positive(&Value::Float(number))?;
+    Ok(number.ln())
+}
+
+fn float_log10(number: f64) -> Result<f64> {
+    check_positive(&Value::Float(number))?;
+    Ok(number.log10())
+}
+
+fn exponential(call: &Call<'_>, exponent: &Value) -> Result<Decimal> {
     call.session.steps(SERIES_STEPS)?;
-    let number = call[0].as_decimal();
+
+    let exponent = exponent.as_decimal();
+    let scale = result_scale(digits_of_exp(exponent.to_f64())?, exponent.scale());
+    exp(&exponent, scale)
+}
+
+fn natural_logarithm(call: &Call<'_>, number: &Value) -> Result<Decimal> {
+    check_positive(number)?;
+    call.session.steps(SERIES_STEPS)?;
+
+    let number = number.as_decimal();
     let scale = result_scale(digits_of_ln(&number)?, number.scale());
-    numeric::round(&ln(&number, scale)?, scale, HalfUp).map(Value::numeric)
+    numeric::round(&ln(&number, scale)?, scale, HalfUp)
 }
 
-fn logarithm(call: &Call<'_>) -> Result<Value> {
-    check_positive(call)?;
+/// Computes `log(base, number)`, or `log(number)` with the base 10.
+fn logarithm(call: &Call<'_>, first: &Value, second: Option<&Value>) -> Result<Decimal> {
+    call.iter().try_for_each(check_positive)?;
     call.session.steps(SERIES_STEPS)?;
-    let base = if call.len() == 2 {
-        call[0].as_decimal().into_owned()
-    } else {
-        10.into()
+
+    let (base, number) = match second {
+        Some(number) => (first.as_decimal().into_owned(), number.as_decimal()),
+        None => (10.into(), first.as_decimal()),
     };
-    let number = call[call.len() - 1].as_decimal();
-    let scale = result_scale(
-        digits_of_ln(&number)? - digits_of_ln(&base)?,
-        base.scale().max(number.scale()),
-    );
-    numeric::divide_to(
-        &ln(&number, 3 * scale)?,
-        &ln(&base, 3 * scale)?,
-        scale,
-        HalfUp,
-    )
-    .map(Value::numeric)
+    let digits = digits_of_ln(&number)? - digits_of_ln(&base)?;
+    let scale = result_scale(digits, base.scale().max(number.scale()));
+
+    let ln_number = ln(&number, 3 * scale)?;
+    let ln_base = ln(&base, 3 * scale)?;
+    numeric::divide_to(&ln_number, &ln_base, scale, HalfUp)
 }
 
-fn power(call: &Call<'_>) -> Result<Value> {
-    let whole = call[1].as_decimal().with_scale(0);
-    if sign(&call[0]) == 0 && sign(&call[1]) < 0 {
+fn power(call: &Call<'_>, base: &Value, exponent: &Value) -> Result<Value> {
+    if sign(base).is_eq() && sign(exponent).is_lt() {
         fail!(
             INVALID_ARGUMENT_FOR_POWER,
             "zero raised to a negative power is undefined"
         );
     }
-
-    if sign(&call[0]) < 0 && (whole.is_none() || call.float(1).fract().abs() > 0.0) {
+    if sign(base).is_lt() && has_fraction(exponent) {
         fail!(
             INVALID_ARGUMENT_FOR_POWER,
             "a negative number raised to a non-integer power yields a complex result"
         );
     }
 
-    let [Value::Numeric(base), Value::Numeric(exponent)] = call.arguments else {
-        return inexact(call, call.float(0).powf(call.float(1)), false);
+    let (Value::Numeric(base), Value::Numeric(exponent)) = (base, exponent) else {
+        return check_range(call, base.as_float().powf(exponent.as_float()));
     };
     call.session.steps(SERIES_STEPS)?;
+    numeric_power(base, exponent).map(Value::numeric)
+}
 
-    let small = whole
+fn has_fraction(number: &Value) -> bool {
+    number.as_decimal().with_scale(0).is_none() || number.as_float().fract().abs() > 0.0
+}
+
+fn numeric_power(base: &Decimal, exponent: &Decimal) -> Result<Decimal> {
+    let integer_exponent = exponent.with_scale(0);
+    let small_exponent = integer_exponent
         .as_ref()
-        .and_then(|whole| i32::try_from(whole.unscaled_i128()?).ok());
-    let whole_scale = small.map(|_| result_scale(0, base.scale()));
-    if let Some(count) = small
-        && count.unsigned_abs() as usize * (base.precision() + base.scale() as usize) < 2000
-    {
-        let product = Decimal::from_bigint(
-            base.unscaled().pow(count.unsigned_abs()),
-            base.scale() * count.abs(),
-        );
-        let one = 1.into();
-        let (dividend, divisor) = if count < 0 {
-            (&one, &product)
-        } else {
-            (&product, &one)
-        };
-        return numeric::divide_to(dividend, divisor, result_scale(0, base.scale()), HalfUp)
-            .map(Value::numeric);
+        .and_then(|integer| i32::try_from(integer.unscaled_i128()?).ok());
+
+    if let Some(exponent) = small_exponent {
+        let base_digits = base.precision() + base.scale() as usize;
+        if exponent.unsigned_abs() as usize * base_digits < MAX_EXACT_POWER_DIGITS {
+            return exact_power(base, exponent);
+        }
     }
 
+    // With a small integer exponent, the scale does not depend on the size of the result.
+    let fixed_scale = small_exponent.map(|_| result_scale(0, base.scale()));
     if base.is_zero() {
-        return Ok(Value::numeric(Decimal::new(0, whole_scale.unwrap_or(16))));
+        return Ok(Decimal::new(0, fixed_scale.unwrap_or(ZERO_POWER_SCALE)));
     }
-    let product = |scale: i32| {
-        numeric::multiply(
-            &ln(
-                &numeric::abs(base),
-                scale + numeric::exponent(exponent).max(0),
-            )?,
-            exponent,
-        )
+
+    // The magnitude is exp(exponent * ln |base|). A rough first pass tells how many digits it has.
+    let ln_result = |scale: i32| {
+        let ln_scale = scale + numeric::exponent(exponent).max(0);
+        numeric::multiply(&ln(&numeric::abs(base), ln_scale)?, exponent)
     };
+    let digits = digits_of_exp(ln_result(0)?.to_f64())?;
+    let scale = fixed_scale.unwrap_or(result_scale(digits, base.scale().max(exponent.scale())));
+    let magnitude = exp(&ln_result(scale + digits.max(0))?, scale)?;
 
-    let digits = digits_of_exp(product(0)?.to_f64())?;
-    let scale = whole_scale.unwrap_or(result_scale(digits, base.scale().max(exponent.scale())));
-    let result = exp(&product(scale + digits.max(0))?, scale)?;
-    let is_negative = base.is_negative() && whole.is_some_and(|whole| whole.unscaled().bit(0));
-    Ok(Value::numeric(if is_negative {
-        numeric::negate(&result)
+    let is_odd = integer_exponent.is_some_and(|integer| integer.unscaled().bit(0));
+    if base.is_negative() && is_odd {
+        Ok(numeric::negate(&magnitude))
     } else {
-        result
-    }))
+        Ok(magnitude)
+    }
 }
 
-/// Estimates the power of ten of `exp(number)`.
-fn digits_of_exp(number: f64) -> Result<i32> {
-    if number >= 6000.0 {
-        Err(numeric::overflow())
+fn exact_power(base: &Decimal, exponent: i32) -> Result<Decimal> {
+    let unscaled = base.unscaled().pow(exponent.unsigned_abs());
+    let product = Decimal::from_bigint(unscaled, base.scale() * exponent.abs());
+
+    let one = 1.into();
+    let scale = result_scale(0, base.scale());
+    if exponent < 0 {
+        numeric::divide_to(&one, &product, scale, HalfUp)
     } else {
-        Ok((number.max(-6000.0) * LOG10_E) as i32)
+        numeric::divide_to(&product, &one, scale, HalfUp)
     }
-}
-
-/// Estimates the power of ten of `ln(number)`.
-fn digits_of_ln(number: &Decimal) -> Result<i32> {
-    if (0.9..=1.1).contains(&number.to_f64()) {
-        return Ok(numeric::exponent(&numeric::subtract(number, &1.into())));
-    }
-    Ok(ln(number, 0)?.to_f64().abs().log10() as i32)
-}
-
-/// Returns the number and 1, both times `10^scale`.
-fn fixed_point(number: &Decimal, scale: i32) -> Result<(BigInt, BigInt)> {
-    Ok((
-        numeric::round(number, scale, HalfUp)?
-            .unscaled()
-            .into_owned(),
-        BigInt::from(10).pow(scale as u32),
-    ))
-}
-
-/// Halves the argument, sums Taylor's series, and squares the sum as often.
-fn exp(number: &Decimal, scale: i32) -> Result<Decimal> {
-    const HALVINGS: u32 = 16;
-    let digits = digits_of_exp(number.to_f64())?;
-    if digits < -scale - 1 {
-        return Ok(Decimal::new(0, scale));
-    }
-
-    let working = scale + digits.max(0) + GUARD_DIGITS;
-    let (number, one) = fixed_point(number, working)?;
-    let mut sum = one.clone();
-    let mut term = one.clone();
-    let mut index = 0_u64;
-    while term.bits() > 0 {
-        index += 1;
-        term = &term * &number / &one / (index << HALVINGS);
-        sum += &term;
-    }
-
-    for _ in 0..HALVINGS {
-        sum = &sum * &sum / &one;
-    }
-    numeric::round(&Decimal::from_bigint(sum, working), scale, HalfUp)
-}
-
-/// Takes roots until the number is near 1, and sums the series of the inverse hyperbolic tangent. It does not round.
-fn ln(number: &Decimal, scale: i32) -> Result<Decimal> {
-    let working = scale + number.scale() + GUARD_DIGITS;
-    let (mut number, one) = fixed_point(number, working)?;
-    let mut factor = 2_u64;
-    while (&number - &one).bits() + 5 > one.bits() {
-        (number, factor) = ((&number * &one).sqrt(), 2 * factor);
-    }
-    let mut term = (&number - &one) * &one / (&number + &one);
-    let square = &term * &term / &one;
-    let mut sum = BigInt::ZERO;
-    let mut divisor = 1_u64;
-    while term.bits() > 0 {
-        sum += &term / divisor;
-        (term, divisor) = (&term * &square / &one, divisor + 2);
-    }
-    Ok(Decimal::from_bigint(sum * factor, working))
 }

@@ -1,5 +1,8 @@
 //! Writes numbers with templates such as `FM999,990.00`.
-use super::{Body::Strict, Call, Entries};
+//!
+//! `9` is a digit that is left out if it is a leading zero, and `0` one that is always written. `G`
+//! and `D` mean the same as the comma and the point. `FM` turns padding off.
+use super::{Entries, adapter::strict};
 use crate::{
     Result, Value,
     data::numeric::{self, Rounding},
@@ -9,130 +12,157 @@ use crate::{
 pub(super) const FUNCTIONS: Entries = &[
     (
         "to_char(T, text) text for int4 int8 numeric float8",
-        Strict(to_char),
+        strict!(to_char),
     ),
     (
         "pg_size_pretty(T) text for int8 numeric",
-        Strict(size_pretty),
+        strict!(size_pretty),
     ),
 ];
 
 const MAX_TEMPLATE_BYTES: usize = 200;
 
-fn to_char(call: &Call<'_>) -> Result<Value> {
-    let template = call
-        .text(1)
+/// The number of significant digits that are shown of a float.
+const MAX_FLOAT_DIGITS: usize = 15;
+
+fn to_char(number: &Value, written_template: &str) -> Result<String> {
+    let template = written_template
         .to_ascii_uppercase()
         .replace('G', ",")
         .replace('D', ".");
     let is_padded = !template.contains("FM");
     let template = template.replace("FM", "");
+
+    // The characters around the digits are copied as they are.
     let body = template.trim_matches(['$', '%', ' ']);
     let (whole, fraction) = body.split_once('.').unwrap_or((body, ""));
-    let only = |text: &str, allowed: &str| text.chars().all(|next| allowed.contains(next));
-
-    if template.len() > MAX_TEMPLATE_BYTES
-        || !only(whole, "09,")
-        || !only(fraction, "09")
-        || !whole.starts_with(['0', '9'])
-        || body.ends_with(['.', ','])
-    {
+    let layout = Layout {
+        whole,
+        fraction,
+        is_padded,
+    };
+    if template.len() > MAX_TEMPLATE_BYTES || !layout.is_supported() || body.ends_with(['.', ',']) {
         fail!(
             FEATURE_NOT_SUPPORTED,
-            "the template \"{}\" is not supported: use 9, 0, commas, a point and FM",
-            call.text(1)
+            "the template \"{written_template}\" is not supported: use 9, 0, commas, a point and \
+             FM"
         );
     }
 
-    let number = match &call[0] {
-        Value::Float(number) => {
-            if number.abs() >= 1e14 && !fraction.is_empty() {
-                fail!(
-                    FEATURE_NOT_SUPPORTED,
-                    "the template \"{template}\" has a fraction, but {number:e} has none: cast it to numeric"
-                );
-            }
-            // No more than 15 digits are shown.
-            let places = fraction
-                .len()
-                .min(15_usize.saturating_sub(format!("{:.0}", number.abs()).len()));
-            numeric::parse(&number.to_string()).map(|_| format!("{number:.places$}"))?
-        }
-        value => numeric::round(&value.as_decimal(), fraction.len() as i32, Rounding::HalfUp)?
-            .to_plain_string(),
+    let rounded = match number {
+        Value::Float(number) => round_float(*number, fraction.len(), &template)?,
+        _ => numeric::round(
+            &number.as_decimal(),
+            fraction.len() as i32,
+            Rounding::HalfUp,
+        )?
+        .to_plain_string(),
     };
-
-    let (text, width) = fill(&number, [whole, fraction], is_padded);
-    Ok(template
-        .replacen(body, &format!("{text:>width$}"), 1)
-        .into())
+    Ok(template.replacen(body, &layout.fill(&rounded), 1))
 }
 
-/// Puts a number into the places before and after the point. Returns the text and the width to pad it to.
-fn fill(number: &str, [whole, fraction]: [&str; 2], is_padded: bool) -> (String, usize) {
-    let (sign, number) = number.split_at(number.starts_with('-').into());
-    let (digits, mut decimals) = number.split_once('.').unwrap_or((number, ""));
-    let point = if decimals.is_empty() { "" } else { "." };
-    let width = if is_padded {
-        1 + whole.len() + point.len() + decimals.len()
-    } else {
-        0
-    };
+fn round_float(number: f64, decimals: usize, template: &str) -> Result<String> {
+    if number.abs() >= 1e14 && decimals > 0 {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "the template \"{template}\" has a fraction, but {number:e} has none: cast it to \
+             numeric"
+        );
+    }
 
-    if digits.len() > whole.replace(',', "").len() {
-        return (
-            [sign, whole, point, &fraction[..decimals.len()]]
+    // This rejects NaN and the infinities.
+    numeric::parse(&number.to_string())?;
+
+    let whole_digits = format!("{:.0}", number.abs()).len();
+    let decimals = decimals.min(MAX_FLOAT_DIGITS.saturating_sub(whole_digits));
+    Ok(format!("{number:.decimals$}"))
+}
+
+/// The digit positions of a template, before and after its point.
+struct Layout<'a> {
+    whole: &'a str,
+    fraction: &'a str,
+    is_padded: bool,
+}
+
+impl Layout<'_> {
+    fn is_supported(&self) -> bool {
+        let has_only = |text: &str, allowed: &str| text.chars().all(|next| allowed.contains(next));
+        self.whole.starts_with(['0', '9'])
+            && has_only(self.whole, "09,")
+            && has_only(self.fraction, "09")
+    }
+
+    /// Writes a number that is already rounded.
+    fn fill(&self, number: &str) -> String {
+        let (sign, magnitude) = match number.strip_prefix('-') {
+            Some(magnitude) => ("-", magnitude),
+            None => ("", number),
+        };
+        let (mut digits, mut decimals) = magnitude.split_once('.').unwrap_or((magnitude, ""));
+        let point = if decimals.is_empty() { "" } else { "." };
+        let fraction = &self.fraction[..decimals.len()];
+
+        // Padding leaves one position for the sign.
+        let width = if self.is_padded {
+            1 + self.whole.len() + point.len() + decimals.len()
+        } else {
+            0
+        };
+
+        let overflows = digits.len() > self.whole.replace(',', "").len();
+        if overflows {
+            let text = [sign, self.whole, point, fraction]
                 .concat()
-                .replace(['0', '9'], "#"),
-            width,
-        );
-    }
-
-    if !is_padded {
-        decimals = &decimals[..decimals
-            .trim_end_matches('0')
-            .len()
-            .max(fraction[..decimals.len()].trim_end_matches('9').len())];
-    }
-
-    let mut digits = if digits == "0" && !decimals.is_empty() {
-        ""
-    } else {
-        digits
-    }
-    .chars();
-    let mut text = [point, decimals].concat();
-
-    for (index, place) in whole.char_indices().rev() {
-        if !digits.as_str().is_empty() || whole[..=index].contains('0') {
-            text.insert(
-                0,
-                if place == ',' {
-                    place
-                } else {
-                    digits.next_back().unwrap_or('0')
-                },
-            );
+                .replace(['0', '9'], "#");
+            return format!("{text:>width$}");
         }
+
+        if !self.is_padded {
+            let significant = decimals.trim_end_matches('0').len();
+            let required = fraction.trim_end_matches('9').len();
+            decimals = &decimals[..significant.max(required)];
+        }
+        if digits == "0" && !decimals.is_empty() {
+            digits = "";
+        }
+
+        let text = [sign, &self.fill_whole(digits), point, decimals].concat();
+        format!("{text:>width$}")
     }
-    ([sign, &text].concat(), width)
+
+    /// Fills the positions before the point from the right, while digits or a `0` are left.
+    fn fill_whole(&self, digits: &str) -> String {
+        let mut digits = digits.chars();
+        let mut text = String::new();
+
+        for (index, symbol) in self.whole.char_indices().rev() {
+            if digits.as_str().is_empty() && !self.whole[..=index].contains('0') {
+                break;
+            }
+            let next = match symbol {
+                ',' => ',',
+                _ => digits.next_back().unwrap_or('0'),
+            };
+            text.insert(0, next);
+        }
+        text
+    }
 }
 
-fn size_pretty(call: &Call<'_>) -> Result<Value> {
-    let mut size = call[0].as_decimal().into_owned();
+/// Writes a size in the smallest unit in which it is below 10,240.
+fn size_pretty(bytes: &Value) -> Result<String> {
+    let bytes = bytes.as_decimal();
+    let mut size = bytes.as_ref().clone();
     let mut unit = "bytes";
-    for (power, larger) in (1..).zip(["kB", "MB", "GB", "TB", "PB"]) {
+
+    for (power, larger_unit) in (1..).zip(["kB", "MB", "GB", "TB", "PB"]) {
         if size.to_f64().abs() >= 10_240.0 {
-            (size, unit) = (
-                numeric::divide_to(
-                    &call[0].as_decimal(),
-                    &1024_i64.pow(power).into(),
-                    0,
-                    Rounding::HalfUp,
-                )?,
-                larger,
-            );
+            let unit_bytes = 1024_i64.pow(power).into();
+            size = numeric::divide_to(&bytes, &unit_bytes, 0, Rounding::HalfUp)?;
+            unit = larger_unit;
         }
     }
-    Ok(format!("{} {unit}", size.to_plain_string()).into())
+
+    Ok(format!("{} {unit}", size.to_plain_string()))
 }

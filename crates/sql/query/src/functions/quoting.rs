@@ -1,123 +1,121 @@
 //! Functions that write or read parts of SQL.
 use super::{
-    Body::{CalledOnNull, Strict},
     Call, Entries,
+    adapter::{Typed, Variadic, called_on_null, strict},
 };
-use crate::{Result, TokenKind, Type, Value, error::fail, quote_identifier, tokenize};
+use crate::{Result, TokenKind, Value, error::fail, quote_identifier, tokenize};
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("format(text, any...?) text", CalledOnNull(format)),
-    (
-        "quote_ident(text) text",
-        Strict(|c| Ok(quote_identifier(c.text(0)).into())),
-    ),
-    ("quote_literal(any) text", Strict(quote_value)),
-    ("quote_nullable(any) text", CalledOnNull(quote_value)),
-    ("parse_ident(text) text[]", Strict(parse_ident)),
-    (
-        "pg_typeof(any) regtype",
-        CalledOnNull(|c| Ok(Value::object(c.kind(0).oid(), &c.kind(0).to_string()))),
-    ),
+    ("format(text, any...?) text", called_on_null!(format)),
+    ("quote_ident(text) text", strict!(quote_identifier)),
+    ("quote_literal(any) text", strict!(quote_value)),
+    ("quote_nullable(any) text", called_on_null!(quote_value)),
+    ("parse_ident(text) text[]", strict!(parse_ident)),
+    ("pg_typeof(any) regtype", called_on_null!(type_of)),
 ];
 
 fn quote_literal(text: &str) -> String {
-    format!(
-        "{}'{}'",
-        if text.contains('\\') { "E" } else { "" },
-        text.replace('\\', "\\\\").replace('\'', "''")
-    )
+    let prefix = if text.contains('\\') { "E" } else { "" };
+    let escaped = text.replace('\\', "\\\\").replace('\'', "''");
+    format!("{prefix}'{escaped}'")
 }
 
-fn quote_value(call: &Call<'_>) -> Result<Value> {
-    Ok(
-        match call.session.cast(&call[0], call.kind(0), Type::Text, -1)? {
-            Value::Null => "NULL".into(),
-            text => quote_literal(text.as_str()).into(),
-        },
-    )
+fn quote_value(call: &Call<'_>, argument: Typed<'_>) -> Result<String> {
+    match call.cast_to_text(argument)? {
+        Value::Null => Ok("NULL".to_owned()),
+        text => Ok(quote_literal(text.as_str())),
+    }
 }
 
-fn parse_ident(call: &Call<'_>) -> Result<Value> {
-    let tokens = tokenize(call.text(0)).unwrap_or_default();
-    let has_names = tokens
-        .iter()
-        .step_by(2)
-        .all(|token| matches!(token.kind, TokenKind::Word | TokenKind::QuotedName));
-    if tokens.len().is_multiple_of(2)
-        || !has_names
-        || tokens
-            .iter()
-            .skip(1)
-            .step_by(2)
-            .any(|token| token.text != ".")
-    {
+/// Splits a qualified name such as `public."Orders"` into its parts.
+fn parse_ident(text: &str) -> Result<Vec<Value>> {
+    let tokens = tokenize(text).unwrap_or_default();
+    let names = || tokens.iter().step_by(2);
+    let mut separators = tokens.iter().skip(1).step_by(2);
+
+    let is_valid = !tokens.len().is_multiple_of(2)
+        && names().all(|token| matches!(token.kind, TokenKind::Word | TokenKind::QuotedName))
+        && separators.all(|token| token.text == ".");
+    if !is_valid {
         fail!(
             INVALID_PARAMETER_VALUE,
-            "string is not a valid identifier: \"{}\"",
-            call.text(0)
+            "string is not a valid identifier: \"{text}\""
         );
     }
 
-    Ok(Value::array(
-        tokens
-            .iter()
-            .step_by(2)
-            .map(|token| Value::text(&token.text))
-            .collect(),
-    ))
+    Ok(names().map(|token| Value::text(&token.text)).collect())
 }
 
-fn format(call: &Call<'_>) -> Result<Value> {
-    let mut out = String::new();
-    let mut rest = call.text(0);
-    let mut index = 0;
-    while let Some((literal, after)) = rest.split_once('%') {
-        out.push_str(literal);
-        let (options, after) = after.split_at(
-            after
-                .find(|next| !matches!(next, '0'..='9' | '$' | '-'))
-                .unwrap_or(after.len()),
-        );
-        let (position, width) = options.split_once('$').unwrap_or(("", options));
-        let letter = after.chars().next();
-        if letter != Some('%') {
-            index = position.parse().unwrap_or(index + 1);
-        }
+fn type_of(argument: Typed<'_>) -> Value {
+    Value::object(argument.kind.oid(), &argument.kind.to_string())
+}
 
-        let text = match (letter, call.get(index).filter(|_| index > 0)) {
-            (Some('%'), _) => "%".to_owned(),
-            (_, None) => fail!(INVALID_PARAMETER_VALUE, "too few arguments for format()"),
-            (Some('s'), _) => call.output(index),
-            (Some('I'), Some(Value::Null)) => {
-                fail!(
-                    NULL_VALUE_NOT_ALLOWED,
-                    "null values cannot be formatted as an SQL identifier"
-                )
+/// Fills in a template whose specifiers have the form `%[position$][-][width]type`.
+fn format(
+    call: &Call<'_>,
+    template: Option<&str>,
+    arguments: Variadic<'_>,
+) -> Result<Option<String>> {
+    let Some(mut rest) = template else {
+        return Ok(None);
+    };
+    let mut out = String::new();
+    // The position of the argument that was used last, counted from 1.
+    let mut position = 0;
+
+    while let Some((literal, specifier)) = rest.split_once('%') {
+        out.push_str(literal);
+
+        let from_type = specifier.trim_start_matches(|next| matches!(next, '0'..='9' | '$' | '-'));
+        let options = &specifier[..specifier.len() - from_type.len()];
+        let (given_position, width) = options.split_once('$').unwrap_or(("", options));
+        let (letter, after) = from_type.split_at(from_type.ceil_char_boundary(1));
+
+        let text = if letter == "%" {
+            "%".to_owned()
+        } else {
+            position = given_position.parse().unwrap_or(position + 1);
+            if !(1..=arguments.values.len()).contains(&position) {
+                fail!(INVALID_PARAMETER_VALUE, "too few arguments for format()");
             }
-            (Some('I'), _) => quote_identifier(&call.output(index)),
-            (Some('L'), Some(Value::Null)) => "NULL".to_owned(),
-            (Some('L'), _) => quote_literal(&call.output(index)),
-            _ => fail!(
-                INVALID_PARAMETER_VALUE,
-                "unrecognized format() type specifier \"{after:.1}\""
-            ),
+            format_argument(call, letter, arguments.at(position - 1))?
         };
 
-        let spaces = width
-            .trim_start_matches('-')
-            .parse()
-            .unwrap_or(0_usize)
-            .saturating_sub(text.chars().count());
-        call.check_size(spaces)?;
-        call.append(
-            &mut out,
-            &if width.starts_with('-') {
-                text + &" ".repeat(spaces)
-            } else {
-                " ".repeat(spaces) + &text
-            },
-        )?;
-        rest = &after[1..];
+        call.append(&mut out, &pad(call, text, width)?)?;
+        rest = after;
     }
-    Ok((!call[0].is_null()).then(|| out + rest).into())
+
+    Ok(Some(out + rest))
+}
+
+/// Writes an argument as a plain string (`s`), an identifier (`I`) or a literal (`L`).
+fn format_argument(call: &Call<'_>, letter: &str, argument: Typed<'_>) -> Result<String> {
+    Ok(match (letter, argument.value) {
+        ("s", _) => call.output(argument),
+        ("I", Value::Null) => fail!(
+            NULL_VALUE_NOT_ALLOWED,
+            "null values cannot be formatted as an SQL identifier"
+        ),
+        ("I", _) => quote_identifier(&call.output(argument)),
+        ("L", Value::Null) => "NULL".to_owned(),
+        ("L", _) => quote_literal(&call.output(argument)),
+        _ => fail!(
+            INVALID_PARAMETER_VALUE,
+            "unrecognized format() type specifier \"{letter}\""
+        ),
+    })
+}
+
+/// Pads a text with spaces on the left, or on the right if the width has a minus sign.
+fn pad(call: &Call<'_>, text: String, width: &str) -> Result<String> {
+    let min_length: usize = width.trim_start_matches('-').parse().unwrap_or(0);
+    let missing = min_length.saturating_sub(text.chars().count());
+    call.check_size(missing)?;
+
+    let spaces = " ".repeat(missing);
+    if width.starts_with('-') {
+        Ok(text + &spaces)
+    } else {
+        Ok(spaces + &text)
+    }
 }

@@ -1,15 +1,15 @@
-//! What the body of a function can use.
-use crate::{
-    Environment, Options, Result, Type, Value, Zone, data::cast, execute::Memory, plan::Expr,
-};
+//! The state that all calls of one execution share: settings, limits and caches.
+use crate::{Environment, Options, Result, Type, Value, data::cast, execute::Memory};
 use sql_plan::eval::Scratch;
 use std::{
     cell::{Cell, RefCell},
-    ops::Deref,
     sync::Arc,
 };
 
+/// A step is about the work for one row or one expression.
 const STEPS_BETWEEN_CHECKS: usize = 1024;
+/// The length of a string whose processing counts as one step.
+pub(super) const BYTES_PER_STEP: usize = 256;
 
 /// The settings, the limits and the caches of one execution.
 pub(crate) struct Session {
@@ -17,7 +17,7 @@ pub(crate) struct Session {
     pub memory: Arc<Memory>,
     pub(super) options: Options,
     pub(super) scratch: RefCell<Scratch>,
-    pub(super) regexes: RefCell<super::pattern::Cache>,
+    pub(super) regexes: RefCell<super::regex::Cache>,
     steps: Cell<usize>,
 }
 
@@ -50,18 +50,21 @@ impl Session {
         }
     }
 
+    /// Casts a value. Unlike [`cast::convert`], it also handles NULL, arrays and types such as
+    /// `regclass`.
     pub(crate) fn cast(&self, value: &Value, from: Type, to: Type, modifier: i32) -> Result<Value> {
         let zone = &self.options.zone;
-        self.steps(1 + value.as_bytes().len() / 256)?;
+        self.steps(1 + value.as_bytes().len() / BYTES_PER_STEP)?;
+
         match (value, to) {
             (Value::Null, _) => Ok(Value::Null),
             (Value::Text(text), Type::Array(_)) => {
                 self.cast(&Value::parse(text, to, zone)?, to, to, modifier)
             }
             (Value::Array(items), Type::Array(element)) => {
-                self.collect(&mut items.iter().map(|item| {
-                    self.cast(item, from.element().unwrap_or(from), *element, modifier)
-                }))
+                let from_element = from.element().unwrap_or(from);
+                let cast_item = |item| self.cast(item, from_element, *element, modifier);
+                self.collect(&mut items.iter().map(cast_item))
             }
             (Value::Text(text), _) if to.is_object() => self
                 .environment
@@ -86,113 +89,4 @@ impl Session {
         }
         Ok(Value::array(items))
     }
-}
-
-/// A call of a function. It dereferences to the arguments.
-#[derive(Clone, Copy)]
-pub(crate) struct Call<'a> {
-    pub arguments: &'a [Value],
-    pub expr: &'a Expr,
-    pub session: &'a Session,
-}
-
-impl Deref for Call<'_> {
-    type Target = [Value];
-
-    fn deref(&self) -> &[Value] {
-        self.arguments
-    }
-}
-
-impl<'a> Call<'a> {
-    pub(super) fn has_null(&self) -> bool {
-        self.iter().any(Value::is_null)
-    }
-
-    pub(super) fn int(&self, index: usize) -> i64 {
-        self[index].as_int()
-    }
-
-    pub(super) fn int_or(&self, index: usize, default: i64) -> i64 {
-        self.get(index).map_or(default, Value::as_int)
-    }
-
-    pub(super) fn float(&self, index: usize) -> f64 {
-        self[index].as_float()
-    }
-
-    pub(super) fn text(&self, index: usize) -> &'a str {
-        self.text_or(index, "")
-    }
-
-    pub(super) fn text_or(&self, index: usize, default: &'a str) -> &'a str {
-        self.arguments.get(index).map_or(default, Value::as_str)
-    }
-
-    /// The text form of an argument of any type.
-    pub(super) fn output(&self, index: usize) -> String {
-        self[index].to_text(self.kind(index), self.zone())
-    }
-
-    pub(super) fn kind(&self, index: usize) -> Type {
-        self.expr.operands[index].kind
-    }
-
-    pub(super) fn element_kind(&self, index: usize) -> Type {
-        self.kind(index).element().unwrap_or(Type::Text)
-    }
-
-    pub(super) fn zone(&self) -> &'a Zone {
-        &self.session.options.zone
-    }
-
-    /// The zone in which a timestamp argument has its fields.
-    pub(super) fn zone_of(&self, index: usize) -> Zone {
-        if self.kind(index) == Type::TimestampTz {
-            self.zone().clone()
-        } else {
-            Zone::utc()
-        }
-    }
-
-    /// Returns a result after checking the range of its type.
-    pub(super) fn integer(&self, number: Option<i64>) -> Result<Value> {
-        cast::integer(number, self.expr.kind)
-    }
-
-    pub(super) fn random(&self) -> u64 {
-        self.session.scratch.borrow_mut().random()
-    }
-
-    /// Fails unless there is room for a result of this size.
-    pub(super) fn check_size(&self, bytes: usize) -> Result<()> {
-        self.session.steps(1 + bytes.min(1 << 20) / 4096)?;
-        self.session.memory.check(bytes)
-    }
-
-    /// Appends to a result within the limits.
-    pub(super) fn append(&self, out: &mut String, text: &str) -> Result<()> {
-        self.session.step()?;
-        self.session
-            .memory
-            .check(out.len() + text.len())
-            .map(|()| out.push_str(text))
-    }
-
-    pub(super) fn join(
-        &self,
-        parts: &mut dyn Iterator<Item = String>,
-        separator: &str,
-    ) -> Result<String> {
-        let mut out = parts.next().unwrap_or_default();
-        for part in parts {
-            self.append(&mut out, separator)?;
-            self.append(&mut out, &part)?;
-        }
-        Ok(out)
-    }
-}
-
-pub(super) fn count(count: usize) -> Result<Value> {
-    Ok(Value::Int(count as i64))
 }

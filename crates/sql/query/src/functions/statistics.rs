@@ -20,58 +20,59 @@ pub(super) const FUNCTIONS: Entries = &[
     ),
     (
         "variance var_samp var_pop stddev stddev_samp stddev_pop(float8) float8",
-        strict(add_point, moment),
+        strict(add_point, float_statistic),
     ),
     (
         "corr covar_samp covar_pop regr_slope regr_intercept regr_r2(float8, float8) float8",
-        strict(add_point, moment),
+        strict(add_point, float_statistic),
     ),
     (
         "regr_avgx regr_avgy regr_sxx regr_syy regr_sxy(float8, float8) float8",
-        strict(add_point, moment),
+        strict(add_point, float_statistic),
     ),
     (
         "percentile_cont(float8, T) T; percentile_cont(float8[], T) T[] for float8 interval",
-        strict(add_sorted, |state, _| {
-            percentile(state, &state.value, continuous)
-        }),
+        strict(add_sorted, percentile_cont),
     ),
     (
-        "percentile_disc(float8, anyelement) anyelement; percentile_disc(float8[], anyelement) anyarray",
-        strict(add_sorted, |state, _| {
-            percentile(state, &state.value, discrete)
-        }),
+        "percentile_disc(float8, anyelement) anyelement; percentile_disc(float8[], anyelement) \
+         anyarray",
+        strict(add_sorted, percentile_disc),
     ),
     ("mode(anyelement) anyelement", strict(collect, mode)),
 ];
 
 /// The number of rows for a population, and one less for a sample.
 fn degrees_of_freedom(state: &State, call: &Call<'_>) -> i64 {
-    state.count - i64::from(!call.expr.function().name.ends_with("_pop"))
+    let is_population = call.expr.function().name.ends_with("_pop");
+    if is_population {
+        state.count
+    } else {
+        state.count - 1
+    }
 }
 
 /// Keeps the sum and the sum of squares.
 fn add_exact(state: &mut State, call: &Call<'_>) -> Result<()> {
     let number = call[0].as_decimal();
+    let square = numeric::multiply(&number, &number)?;
+
     state.items.resize(2, Value::Int(0));
-    for (sum, term) in state
-        .items
-        .iter_mut()
-        .zip([&*number, &numeric::multiply(&number, &number)?])
-    {
+    for (sum, term) in state.items.iter_mut().zip([&*number, &square]) {
         *sum = Value::numeric(numeric::add(&sum.as_decimal(), term));
     }
     Ok(())
 }
 
 fn exact_variance(state: &State, call: &Call<'_>) -> Result<Value> {
-    let sum = call[0].as_decimal();
-    let squares = call[1].as_decimal();
+    let sum = state.items[0].as_decimal();
+    let squares = state.items[1].as_decimal();
     let count = state.count.into();
     let spread = numeric::subtract(
         &numeric::multiply(&count, &squares)?,
         &numeric::multiply(&sum, &sum)?,
     );
+
     match degrees_of_freedom(state, call) {
         0 => Ok(Value::Null),
         _ if spread.is_zero() => Ok(Value::numeric(0.into())),
@@ -87,14 +88,49 @@ fn exact_deviation(state: &State, call: &Call<'_>) -> Result<Value> {
     numeric::square_root(&variance, variance.scale()).map(Value::numeric)
 }
 
-/// Keeps the sums of x and y and of the products of their deviations, by the method of Youngs and Cramer.
+/// The running sums of the floating-point statistics, which are stored in [`State::items`].
+#[derive(Default)]
+struct Sums {
+    x: f64,
+    y: f64,
+    /// The sum of the squared deviations of x from its mean.
+    xx: f64,
+    yy: f64,
+    /// The sum of the products of both deviations.
+    xy: f64,
+}
+
+impl Sums {
+    fn load(state: &State) -> Self {
+        let [x, y, xx, yy, xy] = state.items.as_slice() else {
+            return Self::default();
+        };
+        Self {
+            x: x.as_float(),
+            y: y.as_float(),
+            xx: xx.as_float(),
+            yy: yy.as_float(),
+            xy: xy.as_float(),
+        }
+    }
+
+    fn store(self, state: &mut State) {
+        let sums = [self.x, self.y, self.xx, self.yy, self.xy];
+        state.items.clear();
+        state.items.extend(sums.map(Value::Float));
+    }
+}
+
+/// Adds a point to the [`Sums`], by the method of Youngs and Cramer.
 fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
-    state.items.resize(5, Value::Float(0.0));
-    let x = call.float(call.len() - 1);
-    let y = call.float(0);
+    // SQL passes y before x. A single argument serves as both.
+    let y = call[0].as_float();
+    let x = call[call.len() - 1].as_float();
+
+    let old = Sums::load(state);
     let count = state.count as f64;
-    let dx = x * count - (state.items[0].as_float() + x);
-    let dy = y * count - (state.items[1].as_float() + y);
+    let dx = x * count - (old.x + x);
+    let dy = y * count - (old.y + y);
     let pairs = (count * (count - 1.0)).max(1.0);
 
     // PostgreSQL divides for one variable and multiplies for two, which rounds differently.
@@ -106,39 +142,36 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
         }
     };
 
-    let [x_is_infinite, y_is_infinite] = [(0, x), (1, y)]
-        .map(|(index, new)| new.is_infinite() || state.items[index].as_float().is_infinite());
-    let terms = [
-        (x, x_is_infinite),
-        (y, y_is_infinite),
-        (share(dx * dx), x_is_infinite),
-        (share(dy * dy), y_is_infinite),
-        (share(dx * dy), x_is_infinite || y_is_infinite),
-    ];
+    // An infinite sum is an overflow, unless an input was infinite. Deviations are then undefined.
+    let x_is_infinite = x.is_infinite() || old.x.is_infinite();
+    let y_is_infinite = y.is_infinite() || old.y.is_infinite();
+    let checked = |sum: f64, may_be_infinite: bool| {
+        cast::float(sum, call.result_kind(), may_be_infinite, true).map(|sum| sum.as_float())
+    };
+    let deviation = |sum: f64, may_be_infinite: bool| {
+        checked(sum, may_be_infinite).map(|sum| if sum.is_infinite() { f64::NAN } else { sum })
+    };
 
-    for (index, (term, may_be_infinite)) in terms.into_iter().enumerate() {
-        let sum = cast::float(
-            state.items[index].as_float() + term,
-            call.expr.kind,
-            may_be_infinite,
-            true,
-        )?
-        .as_float();
-        state.items[index] = Value::Float(if index >= 2 && sum.is_infinite() {
-            f64::NAN
-        } else {
-            sum
-        });
-    }
+    let new = Sums {
+        x: checked(old.x + x, x_is_infinite)?,
+        y: checked(old.y + y, y_is_infinite)?,
+        xx: deviation(old.xx + share(dx * dx), x_is_infinite)?,
+        yy: deviation(old.yy + share(dy * dy), y_is_infinite)?,
+        xy: deviation(old.xy + share(dx * dy), x_is_infinite || y_is_infinite)?,
+    };
+    new.store(state);
     Ok(())
 }
 
-fn moment(state: &State, call: &Call<'_>) -> Result<Value> {
-    let [x, y, xx, yy, xy] = [0, 1, 2, 3, 4].map(|index| call.float(index));
+/// Computes the statistic that the function's name asks for. It is NULL where it would divide by
+/// zero.
+fn float_statistic(state: &State, call: &Call<'_>) -> Result<Value> {
+    let Sums { x, y, xx, yy, xy } = Sums::load(state);
     let count = state.count as f64;
     let ratio = |dividend: f64, divisor: f64| (divisor != 0.0).then(|| dividend / divisor);
     let covariance = ratio(xy, degrees_of_freedom(state, call) as f64);
-    Ok(match call.expr.function().name.as_str() {
+
+    let statistic = match call.expr.function().name.as_str() {
         "stddev" | "stddev_samp" | "stddev_pop" => covariance.map(f64::sqrt),
         "corr" => (xx != 0.0 && yy != 0.0).then(|| xy / (xx * yy).sqrt()),
         "regr_slope" => ratio(xy, xx),
@@ -149,9 +182,10 @@ fn moment(state: &State, call: &Call<'_>) -> Result<Value> {
         "regr_sxx" => Some(xx),
         "regr_syy" => Some(yy),
         "regr_sxy" => Some(xy),
+        // A variance is the covariance of a variable with itself.
         _ => covariance,
-    }
-    .into())
+    };
+    Ok(statistic.into())
 }
 
 /// Keeps the fraction, and the values, which arrive in order.
@@ -161,6 +195,15 @@ fn add_sorted(state: &mut State, call: &Call<'_>) -> Result<()> {
     Ok(())
 }
 
+fn percentile_cont(state: &State, _: &Call<'_>) -> Result<Value> {
+    percentile(state, &state.value, continuous)
+}
+
+fn percentile_disc(state: &State, _: &Call<'_>) -> Result<Value> {
+    percentile(state, &state.value, discrete)
+}
+
+/// Picks the percentile for one fraction, or for each of an array of fractions.
 fn percentile(
     state: &State,
     fraction: &Value,
@@ -182,10 +225,13 @@ fn percentile(
     }
 }
 
+/// Returns the first value up to which there is at least this fraction of all values.
 fn discrete(values: &[Value], fraction: f64) -> Result<Value> {
-    Ok(values[((fraction * values.len() as f64).ceil() as usize).saturating_sub(1)].clone())
+    let count = (fraction * values.len() as f64).ceil() as usize;
+    Ok(values[count.saturating_sub(1)].clone())
 }
 
+/// Interpolates between the two values around the fraction.
 fn continuous(values: &[Value], fraction: f64) -> Result<Value> {
     let position = fraction * (values.len() - 1) as f64;
     let share = position.fract();
@@ -203,6 +249,7 @@ fn continuous(values: &[Value], fraction: f64) -> Result<Value> {
     }
 }
 
+/// Returns the most frequent of the sorted values, and the first of them in a tie.
 fn mode(state: &State, _: &Call<'_>) -> Result<Value> {
     Ok(state
         .items

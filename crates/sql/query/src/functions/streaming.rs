@@ -8,12 +8,19 @@ use sql_plan::{
 };
 use std::sync::Arc;
 
-/// A literal or parameter without a type is tried as text, and then with the type that each overload declares.
+/// Returns an overload for these arguments, if persistent queries have a scalar function of this
+/// name that accepts them.
+///
+/// A literal or parameter without a type is tried as text, and then with the type that each
+/// overload declares.
 pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Option<Function> {
     let function = functions
         .get(&name.to_ascii_uppercase())
         .or(functions.get(name))
         .filter(|it| !it.is_aggregate() && !it.is_table())?;
+
+    // The other engine compiles only expressions. So the call is written as `NAME(A0, A1, ...)`,
+    // over a row that holds the arguments.
     let names: Vec<_> = (0..arguments.len())
         .map(|index| format!("A{index}"))
         .collect();
@@ -23,6 +30,8 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
         names.join(", ")
     ))
     .ok()?;
+
+    // The first attempt declares no parameter types.
     let mut overloads = std::iter::once(&[][..]).chain(
         function
             .forms
@@ -33,16 +42,10 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
         let mut columns = Vec::new();
         let mut parameters = Vec::new();
         for (index, argument) in arguments.iter().enumerate() {
-            let (kind, pattern) = match (
-                argument.kind,
-                declared.get(index).and_then(|it| exact_type(&it.kind)),
-            ) {
-                (Type::Unknown, Some(kind)) if Type::of(&kind).0 != Type::Jsonb => {
-                    (kind.clone(), Pattern::Exact(Type::of(&kind).0))
-                }
-                (Type::Numeric, Some(kind @ SqlType::Decimal { .. })) => (kind, Pattern::Any),
-                _ => (argument.kind.to_sql(argument.modifier), Pattern::Any),
-            };
+            let declared = declared
+                .get(index)
+                .and_then(|parameter| exact_type(&parameter.kind));
+            let (kind, pattern) = argument_type(argument, declared);
             columns.push(Field {
                 name: names[index].clone(),
                 kind,
@@ -62,6 +65,19 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
     })
 }
 
+/// Returns the type of an argument in the other engine, and the pattern to which the binder casts
+/// it.
+fn argument_type(argument: &Expr, declared: Option<SqlType>) -> (SqlType, Pattern) {
+    match (argument.kind, declared) {
+        (Type::Unknown, Some(kind)) if Type::of(&kind).0 != Type::Jsonb => {
+            let (own_kind, _) = Type::of(&kind);
+            (kind, Pattern::Exact(own_kind))
+        }
+        (Type::Numeric, Some(kind @ SqlType::Decimal { .. })) => (kind, Pattern::Any),
+        _ => (argument.kind.to_sql(argument.modifier), Pattern::Any),
+    }
+}
+
 fn exact_type(parameter: &ParameterType) -> Option<SqlType> {
     match parameter {
         ParameterType::Exactly(kind) => Some(kind.clone()),
@@ -70,7 +86,7 @@ fn exact_type(parameter: &ParameterType) -> Option<SqlType> {
     }
 }
 
-/// A failure is an error here, and not NULL as in a persistent query.
+/// Evaluates the compiled call. A failure is an error here, and not NULL as in a persistent query.
 pub(super) fn run(program: &Program, call: &Call<'_>) -> Result<Value> {
     let row: Vec<_> = (0..call.len())
         .map(|index| call[index].to_sql(call.kind(index), call.zone()))

@@ -1,188 +1,111 @@
-//! Functions of strings and bytes. Positions count characters from 1.
+//! Functions of strings. Positions count characters from 1.
 use super::{
-    Body::{CalledOnNull, Strict},
     Call, Entries,
-    session::count,
+    adapter::{Typed, Variadic, called_on_null, strict},
 };
-use crate::{
-    Result, Type, Value,
-    data::{decode_hex, encode_hex},
-    error::{error, fail},
-};
-use base64::{Engine, engine::general_purpose::STANDARD};
-use md5::{Digest, Md5};
+use crate::{Result, Value, error::fail};
 use std::collections::BTreeSet;
 
 pub(super) const FUNCTIONS: Entries = &[
     (
         "||(text, text) text; ||(text, anynonarray) text; ||(anynonarray, text) text",
-        Strict(concatenate),
+        strict!(concatenate),
     ),
-    ("concat(any...) text", CalledOnNull(|c| concat(c, 0, ""))),
-    (
-        "concat_ws(text, any...) text",
-        CalledOnNull(|c| {
-            if c[0].is_null() {
-                Ok(Value::Null)
-            } else {
-                concat(c, 1, c.text(0))
-            }
-        }),
-    ),
+    ("concat(any...) text", called_on_null!(concat)),
+    ("concat_ws(text, any...) text", called_on_null!(concat_ws)),
     (
         "length char_length character_length(text) int4",
-        Strict(|c| count(c.text(0).chars().count())),
+        strict!(length),
     ),
     (
         "octet_length(T) int4 for text bpchar bytea",
-        Strict(|c| count(c[0].as_bytes().len())),
+        strict!(octet_length),
     ),
-    (
-        "bit_length(T) int4 for text bytea",
-        Strict(|c| count(8 * c[0].as_bytes().len())),
-    ),
-    (
-        "lower(text) text",
-        Strict(|c| Ok(lowercase(c.text(0)).into())),
-    ),
-    (
-        "upper(text) text",
-        Strict(|c| Ok(c.text(0).chars().map(upper).collect::<String>().into())),
-    ),
-    ("initcap(text) text", Strict(initcap)),
-    (
-        "btrim(text, text?) text",
-        Strict(|c| Ok(c.text(0).trim_matches(is_trimmed(c)).into())),
-    ),
-    (
-        "ltrim(text, text?) text",
-        Strict(|c| Ok(c.text(0).trim_start_matches(is_trimmed(c)).into())),
-    ),
-    (
-        "rtrim(text, text?) text",
-        Strict(|c| Ok(c.text(0).trim_end_matches(is_trimmed(c)).into())),
-    ),
-    (
-        "lpad(text, int4, text?) text",
-        Strict(|c| pad(c).map(|(text, padding)| (padding + text).into())),
-    ),
-    (
-        "rpad(text, int4, text?) text",
-        Strict(|c| pad(c).map(|(text, padding)| [text, &padding].concat().into())),
-    ),
+    ("bit_length(T) int4 for text bytea", strict!(bit_length)),
+    ("lower(text) text", strict!(lowercase)),
+    ("upper(text) text", strict!(uppercase)),
+    ("initcap(text) text", strict!(initcap)),
+    ("btrim(text, text?) text", strict!(btrim)),
+    ("ltrim(text, text?) text", strict!(ltrim)),
+    ("rtrim(text, text?) text", strict!(rtrim)),
+    ("lpad(text, int4, text?) text", strict!(lpad)),
+    ("rpad(text, int4, text?) text", strict!(rpad)),
     (
         "substring substr(T, int4, int4?) T for text bytea",
-        Strict(substring),
+        strict!(substring),
     ),
-    (
-        "[](name, int4) char",
-        Strict(|c| {
-            Ok(c.text(0)
-                .chars()
-                .nth(c.int(1) as usize)
-                .map(String::from)
-                .into())
-        }),
-    ),
-    (
-        "left(text, int4) text",
-        Strict(|c| Ok(split_signed(c.text(0), c.int(1)).0.into())),
-    ),
-    (
-        "right(text, int4) text",
-        Strict(|c| {
-            Ok(if c.int(1) == 0 {
-                ""
-            } else {
-                split_signed(c.text(0), -c.int(1)).1
-            }
-            .into())
-        }),
-    ),
-    ("overlay(text, text, int4, int4?) text", Strict(overlay)),
-    (
-        "position strpos(text, text) int4",
-        Strict(|c| {
-            count(
-                c.text(0)
-                    .split_once(c.text(1))
-                    .map_or(0, |(before, _)| before.chars().count() + 1),
-            )
-        }),
-    ),
-    (
-        "^@ starts_with(text, text) bool",
-        Strict(|c| Ok(c.text(0).starts_with(c.text(1)).into())),
-    ),
-    (
-        "replace(text, text, text) text",
-        Strict(|c| {
-            c.join(
-                &mut split(c.text(0), c.text(1)).map(String::from),
-                c.text(2),
-            )
-            .map(Value::from)
-        }),
-    ),
-    ("translate(text, text, text) text", Strict(translate)),
-    ("repeat(text, int4) text", Strict(repeat)),
-    (
-        "reverse(text) text",
-        Strict(|c| Ok(c.text(0).chars().rev().collect::<String>().into())),
-    ),
-    ("split_part(text, text, int4) text", Strict(split_part)),
+    ("[](name, int4) char", strict!(character_at)),
+    ("left(text, int4) text", strict!(left)),
+    ("right(text, int4) text", strict!(right)),
+    ("overlay(text, text, int4, int4?) text", strict!(overlay)),
+    ("position strpos(text, text) int4", strict!(position)),
+    ("^@ starts_with(text, text) bool", strict!(starts_with)),
+    ("replace(text, text, text) text", strict!(replace)),
+    ("translate(text, text, text) text", strict!(translate)),
+    ("repeat(text, int4) text", strict!(repeat)),
+    ("reverse(text) text", strict!(reverse)),
+    ("split_part(text, text, int4) text", strict!(split_part)),
     (
         "string_to_array(text, text, text?) text[]; string_to_table(text, text, text?) setof text",
-        CalledOnNull(string_to_array),
+        called_on_null!(string_to_array),
     ),
-    (
-        "ascii(text) int4",
-        Strict(|c| count(c.text(0).chars().next().unwrap_or('\0') as usize)),
-    ),
-    ("chr(int4) text", Strict(chr)),
-    (
-        "to_hex(int4) text",
-        Strict(|c| Ok(format!("{:x}", c.int(0) as u32).into())),
-    ),
-    (
-        "to_hex(int8) text",
-        Strict(|c| Ok(format!("{:x}", c.int(0)).into())),
-    ),
-    (
-        "md5(T) text for text bytea",
-        Strict(|c| Ok(encode_hex(&Md5::digest(c[0].as_bytes())).into())),
-    ),
-    ("gen_random_uuid() uuid", Strict(random_uuid)),
-    (
-        "||(bytea, bytea) bytea",
-        Strict(|c| {
-            Ok(Value::Bytes(
-                [c[0].as_bytes(), c[1].as_bytes()].concat().into(),
-            ))
-        }),
-    ),
-    (
-        "length(bytea) int4",
-        Strict(|c| count(c[0].as_bytes().len())),
-    ),
-    ("get_byte(bytea, int4) int4", Strict(get_byte)),
-    ("encode(bytea, text) text", Strict(encode)),
-    ("decode(text, text) bytea", Strict(decode)),
-    (
-        "convert_to(text, name) bytea; convert_from(bytea, name) text",
-        Strict(convert),
-    ),
+    ("ascii(text) int4", strict!(ascii)),
+    ("chr(int4) text", strict!(chr)),
 ];
 
-/// A character always maps to one character, as in C.
+fn concatenate(call: &Call<'_>, left: Typed<'_>, right: Typed<'_>) -> Result<String> {
+    let left = call.cast_to_text(left)?;
+    let right = call.cast_to_text(right)?;
+    Ok([left.as_str(), right.as_str()].concat())
+}
+
+fn concat(call: &Call<'_>, parts: Variadic<'_>) -> Result<Option<String>> {
+    concat_ws(call, Some(""), parts)
+}
+
+/// Joins the parts that are not NULL.
+fn concat_ws(
+    call: &Call<'_>,
+    separator: Option<&str>,
+    parts: Variadic<'_>,
+) -> Result<Option<String>> {
+    let Some(separator) = separator else {
+        return Ok(None);
+    };
+
+    let mut texts = parts
+        .iter()
+        .filter(|part| !part.value.is_null())
+        .map(|part| call.output(part));
+    call.join(&mut texts, separator).map(Some)
+}
+
+fn length(text: &str) -> usize {
+    text.chars().count()
+}
+
+fn octet_length(bytes: &[u8]) -> usize {
+    bytes.len()
+}
+
+fn bit_length(bytes: &[u8]) -> usize {
+    8 * bytes.len()
+}
+
+/// Converts to lower case. A character always maps to one character, as in C.
 pub(super) fn lowercase(text: &str) -> String {
     text.chars().map(lower).collect()
+}
+
+fn uppercase(text: &str) -> String {
+    text.chars().map(upper).collect()
 }
 
 fn lower(letter: char) -> char {
     letter.to_lowercase().next().unwrap_or(letter)
 }
 
+/// Keeps a letter whose upper case has several characters, such as `ß`.
 fn upper(letter: char) -> char {
     let mut letters = letter.to_uppercase();
     letters
@@ -191,26 +114,39 @@ fn upper(letter: char) -> char {
         .unwrap_or(letter)
 }
 
-fn initcap(call: &Call<'_>) -> Result<Value> {
+fn initcap(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
     let mut is_in_word = false;
-    let convert = |next: char| {
-        if std::mem::replace(&mut is_in_word, next.is_alphanumeric()) {
-            lower(next)
-        } else {
-            upper(next)
-        }
-    };
-    Ok(call.text(0).chars().map(convert).collect::<String>().into())
+    for next in text.chars() {
+        out.push(if is_in_word { lower(next) } else { upper(next) });
+        is_in_word = next.is_alphanumeric();
+    }
+    out
 }
 
-fn is_trimmed(call: &Call<'_>) -> impl Fn(char) -> bool {
+fn btrim<'t>(text: &'t str, characters: Option<&str>) -> &'t str {
+    text.trim_matches(is_trimmed(characters))
+}
+
+fn ltrim<'t>(text: &'t str, characters: Option<&str>) -> &'t str {
+    text.trim_start_matches(is_trimmed(characters))
+}
+
+fn rtrim<'t>(text: &'t str, characters: Option<&str>) -> &'t str {
+    text.trim_end_matches(is_trimmed(characters))
+}
+
+/// Returns a test for the characters to trim, which by default are spaces.
+fn is_trimmed(characters: Option<&str>) -> impl Fn(char) -> bool {
     /// Searching a longer list for each character would take quadratic time.
     const MAX_SEARCHED_BYTES: usize = 256;
-    let characters = call.text_or(1, " ");
+
+    let characters = characters.unwrap_or(" ");
     let mut set = BTreeSet::<char>::new();
     if characters.len() > MAX_SEARCHED_BYTES {
         set.extend(characters.chars());
     }
+
     move |next| {
         if set.is_empty() {
             characters.contains(next)
@@ -220,240 +156,198 @@ fn is_trimmed(call: &Call<'_>) -> impl Fn(char) -> bool {
     }
 }
 
-fn concatenate(call: &Call<'_>) -> Result<Value> {
-    let text = |index: usize| {
-        call.session
-            .cast(&call[index], call.kind(index), Type::Text, -1)
-    };
-    Ok([text(0)?.as_str(), text(1)?.as_str()].concat().into())
+fn lpad(call: &Call<'_>, text: &str, width: i64, fill: Option<&str>) -> Result<String> {
+    let (text, _) = split_after(text, width);
+    Ok(padding(call, text, width, fill)? + text)
 }
 
-fn concat(call: &Call<'_>, first: usize, separator: &str) -> Result<Value> {
-    call.join(
-        &mut (first..call.len())
-            .filter(|index| !call[*index].is_null())
-            .map(|index| call.output(index)),
-        separator,
-    )
-    .map(Value::from)
+fn rpad(call: &Call<'_>, text: &str, width: i64, fill: Option<&str>) -> Result<String> {
+    let (text, _) = split_after(text, width);
+    Ok([text, &padding(call, text, width, fill)?].concat())
+}
+
+/// Repeats `fill` for the characters that `text` lacks to have this width.
+fn padding(call: &Call<'_>, text: &str, width: i64, fill: Option<&str>) -> Result<String> {
+    const MAX_CHARACTER_BYTES: usize = 4;
+
+    let width = width.max(0) as usize;
+    call.check_size(MAX_CHARACTER_BYTES * width)?;
+
+    let missing = width - length(text);
+    Ok(fill.unwrap_or(" ").chars().cycle().take(missing).collect())
+}
+
+/// Returns a part of a text or a `bytea`. Positions before the first count toward `count`.
+fn substring(source: &Value, position: i64, count: Option<i64>) -> Result<Value> {
+    /// Longer than any value, but safe to add to a position.
+    const UNLIMITED: i64 = i64::MAX / 2;
+
+    let count = count.unwrap_or(UNLIMITED);
+    if count < 0 {
+        fail!(SUBSTRING_ERROR, "negative substring length not allowed");
+    }
+
+    let start = position - 1;
+    let end = start + count;
+    if let Value::Bytes(bytes) = source {
+        let clamp = |index: i64| index.clamp(0, bytes.len() as i64) as usize;
+        return Ok(Value::Bytes(bytes[clamp(start)..clamp(end)].into()));
+    }
+
+    let (up_to_end, _) = split_after(source.as_str(), end);
+    let (_, part) = split_after(up_to_end, start);
+    Ok(part.into())
+}
+
+/// Subscripts of a `name` count from 0.
+fn character_at(name: &str, index: i64) -> Option<String> {
+    name.chars().nth(index as usize).map(String::from)
+}
+
+/// Returns the first `count` characters. A negative count drops as many from the end.
+fn left(text: &str, count: i64) -> &str {
+    let kept = if count < 0 {
+        length(text) as i64 + count
+    } else {
+        count
+    };
+    let (head, _) = split_after(text, kept);
+    head
+}
+
+/// Returns the last `count` characters. A negative count drops as many from the start.
+fn right(text: &str, count: i64) -> &str {
+    let dropped = if count < 0 {
+        -count
+    } else {
+        length(text) as i64 - count
+    };
+    let (_, tail) = split_after(text, dropped);
+    tail
+}
+
+/// Replaces `count` characters from `position` on. By default that is as many as the replacement
+/// has.
+fn overlay(text: &str, replacement: &str, position: i64, count: Option<i64>) -> Result<String> {
+    let start = position - 1;
+    if start < 0 {
+        fail!(SUBSTRING_ERROR, "negative substring length not allowed");
+    }
+
+    let count = count.unwrap_or_else(|| length(replacement) as i64);
+    let (before, _) = split_after(text, start);
+    let (_, after) = split_after(text, start + count);
+    Ok([before, replacement, after].concat())
+}
+
+/// Returns the position of the first occurrence, or 0.
+fn position(text: &str, part: &str) -> usize {
+    text.split_once(part)
+        .map_or(0, |(before, _)| length(before) + 1)
+}
+
+fn starts_with(text: &str, prefix: &str) -> bool {
+    text.starts_with(prefix)
+}
+
+fn replace(call: &Call<'_>, text: &str, from: &str, to: &str) -> Result<String> {
+    call.join(&mut split(text, from).map(String::from), to)
+}
+
+/// Replaces each character of `from` with the one at the same position of `to`, or removes it if
+/// `to` is shorter.
+fn translate(call: &Call<'_>, text: &str, from: &str, to: &str) -> Result<String> {
+    let mut out = String::new();
+    for next in text.chars() {
+        call.session.steps(from.len() / 16)?;
+        match from.chars().position(|known| known == next) {
+            Some(index) => out.extend(to.chars().nth(index)),
+            None => out.push(next),
+        }
+    }
+    Ok(out)
+}
+
+fn repeat(call: &Call<'_>, text: &str, times: i64) -> Result<String> {
+    let times = times.max(0) as usize;
+    call.check_size(text.len().saturating_mul(times))?;
+    Ok(text.repeat(times))
+}
+
+fn reverse(text: &str) -> String {
+    text.chars().rev().collect()
+}
+
+/// Returns one part, or an empty text. A negative position counts from the end.
+fn split_part<'t>(text: &'t str, separator: &'t str, position: i64) -> Result<&'t str> {
+    let index = match position {
+        0 => fail!(INVALID_PARAMETER_VALUE, "field position must not be zero"),
+        1.. => position - 1,
+        ..0 => split(text, separator).count() as i64 + position,
+    };
+
+    let part = usize::try_from(index)
+        .ok()
+        .and_then(|index| split(text, separator).nth(index));
+    Ok(part.unwrap_or(""))
+}
+
+/// Splits a text. Parts that equal `null_text` become NULL.
+fn string_to_array(
+    call: &Call<'_>,
+    text: Option<&str>,
+    separator: Option<&str>,
+    null_text: Option<&str>,
+) -> Result<Value> {
+    let Some(text) = text else {
+        return Ok(Value::Null);
+    };
+    let item = |part: &str| {
+        if Some(part) == null_text {
+            Ok(Value::Null)
+        } else {
+            Ok(Value::text(part))
+        }
+    };
+
+    match separator {
+        Some(separator) if !text.is_empty() => {
+            call.session.collect(&mut split(text, separator).map(item))
+        }
+        // Each character is an element, so an empty text has none.
+        _ => call.session.collect(&mut text.matches(|_| true).map(item)),
+    }
+}
+
+/// Returns the code point of the first character, or 0.
+fn ascii(text: &str) -> i64 {
+    text.chars().next().map_or(0, u32::from).into()
+}
+
+fn chr(code_point: i64) -> Result<String> {
+    let Ok(code_point) = u32::try_from(code_point) else {
+        fail!(INVALID_PARAMETER_VALUE, "character number must be positive")
+    };
+
+    match char::from_u32(code_point) {
+        None | Some('\0') => fail!(
+            PROGRAM_LIMIT_EXCEEDED,
+            "requested character not valid for encoding: {code_point}"
+        ),
+        Some(character) => Ok(character.into()),
+    }
 }
 
 /// Splits after a number of characters, or at the nearest end.
 fn split_after(text: &str, count: i64) -> (&str, &str) {
-    text.split_at(
-        text.char_indices()
-            .nth(count.max(0) as usize)
-            .map_or(text.len(), |(index, _)| index),
-    )
+    match text.char_indices().nth(count.max(0) as usize) {
+        Some((index, _)) => text.split_at(index),
+        None => (text, ""),
+    }
 }
 
-/// A negative number counts from the end.
-fn split_signed(text: &str, count: i64) -> (&str, &str) {
-    split_after(
-        text,
-        if count < 0 {
-            text.chars().count() as i64 + count
-        } else {
-            count
-        },
-    )
-}
-
-/// An empty separator splits nothing.
+/// Splits at each separator. An empty separator splits nothing.
 fn split<'t>(text: &'t str, separator: &'t str) -> impl Iterator<Item = &'t str> {
-    text.splitn(if separator.is_empty() { 1 } else { usize::MAX }, separator)
-}
-
-fn pad<'a>(call: &Call<'a>) -> Result<(&'a str, String)> {
-    let text = split_after(call.text(0), call.int(1)).0;
-    let length = call.int(1).max(0) as usize;
-    call.check_size(4 * length)?;
-    Ok((
-        text,
-        call.text_or(2, " ")
-            .chars()
-            .cycle()
-            .take(length - text.chars().count())
-            .collect(),
-    ))
-}
-
-fn substring(call: &Call<'_>) -> Result<Value> {
-    let start = call.int(1) - 1;
-    let length = call.int_or(2, i64::MAX / 2);
-    if length < 0 {
-        fail!(SUBSTRING_ERROR, "negative substring length not allowed");
-    }
-    if let Value::Bytes(bytes) = &call[0] {
-        let [start, end] =
-            [start, start + length].map(|index| index.clamp(0, bytes.len() as i64) as usize);
-        return Ok(Value::Bytes(bytes[start..end].into()));
-    }
-    Ok(
-        split_after(split_after(call.text(0), start + length).0, start)
-            .1
-            .into(),
-    )
-}
-
-fn overlay(call: &Call<'_>) -> Result<Value> {
-    let text = call.text(0);
-    let start = call.int(2) - 1;
-    let length = call.int_or(3, call.text(1).chars().count() as i64);
-    if start < 0 {
-        fail!(SUBSTRING_ERROR, "negative substring length not allowed");
-    }
-    Ok([
-        split_after(text, start).0,
-        call.text(1),
-        split_after(text, start + length).1,
-    ]
-    .concat()
-    .into())
-}
-
-fn translate(call: &Call<'_>) -> Result<Value> {
-    let mut out = String::new();
-    let from = call.text(1);
-    let to = call.text(2);
-    for next in call.text(0).chars() {
-        call.session.steps(from.len() / 16)?;
-        out.extend(
-            from.chars()
-                .position(|known| known == next)
-                .map_or(Some(next), |index| to.chars().nth(index)),
-        );
-    }
-    Ok(out.into())
-}
-
-fn repeat(call: &Call<'_>) -> Result<Value> {
-    let times = call.int(1).max(0) as usize;
-    call.check_size(call.text(0).len().saturating_mul(times))?;
-    Ok(call.text(0).repeat(times).into())
-}
-
-fn split_part(call: &Call<'_>) -> Result<Value> {
-    let parts = || split(call.text(0), call.text(1));
-    let index = match call.int(2) {
-        0 => fail!(INVALID_PARAMETER_VALUE, "field position must not be zero"),
-        position @ 1.. => position - 1,
-        position => parts().count() as i64 + position,
-    };
-    Ok(usize::try_from(index)
-        .ok()
-        .and_then(|index| parts().nth(index))
-        .unwrap_or("")
-        .into())
-}
-
-fn string_to_array(call: &Call<'_>) -> Result<Value> {
-    let item = |part: &str| {
-        Ok(Some(Value::text(part))
-            .filter(|item| call.get(2) != Some(item))
-            .into())
-    };
-    match call.text(0) {
-        _ if call[0].is_null() => Ok(Value::Null),
-        text if text.is_empty() || call[1].is_null() => {
-            call.session.collect(&mut text.matches(|_| true).map(item))
-        }
-        text => call
-            .session
-            .collect(&mut split(text, call.text(1)).map(item)),
-    }
-}
-
-fn chr(call: &Call<'_>) -> Result<Value> {
-    match u32::try_from(call.int(0)).map(char::from_u32) {
-        Err(_) => fail!(INVALID_PARAMETER_VALUE, "character number must be positive"),
-        Ok(None | Some('\0')) => {
-            fail!(
-                PROGRAM_LIMIT_EXCEEDED,
-                "requested character not valid for encoding: {}",
-                call.int(0)
-            )
-        }
-        Ok(Some(character)) => Ok(String::from(character).into()),
-    }
-}
-
-fn random_uuid(call: &Call<'_>) -> Result<Value> {
-    let with_version = (call.random() & !0xf000) | 0x4000;
-    let with_variant = (call.random() >> 2) | (1 << 63);
-    Value::parse(
-        &format!("{with_version:016x}{with_variant:016x}"),
-        Type::Uuid,
-        call.zone(),
-    )
-}
-
-fn get_byte(call: &Call<'_>) -> Result<Value> {
-    let Some(byte) = call[0].as_bytes().get(call.int(1) as usize) else {
-        fail!(
-            ARRAY_SUBSCRIPT_ERROR,
-            "index {} out of valid range",
-            call.int(1)
-        )
-    };
-    count((*byte).into())
-}
-
-fn encode(call: &Call<'_>) -> Result<Value> {
-    /// The bytes of a full line of Base64.
-    const LINE: usize = 57;
-    let bytes = call[0].as_bytes();
-    let escape = |byte: &u8| match byte {
-        0 | 128.. => format!("\\{byte:03o}"),
-        b'\\' => "\\\\".to_owned(),
-        _ => char::from(*byte).into(),
-    };
-    match call.text(1).to_ascii_lowercase().as_str() {
-        "hex" => Ok(encode_hex(bytes)),
-        "base64" => call.join(
-            &mut bytes
-                .chunks(LINE)
-                .map(|line| STANDARD.encode(line) + if line.len() == LINE { "\n" } else { "" }),
-            "",
-        ),
-        "escape" => call.join(&mut bytes.iter().map(escape), ""),
-        other => fail!(
-            INVALID_PARAMETER_VALUE,
-            "unrecognized encoding: \"{other}\""
-        ),
-    }
-    .map(Value::from)
-}
-
-fn decode(call: &Call<'_>) -> Result<Value> {
-    let bytes = match call.text(1).to_ascii_lowercase().as_str() {
-        "hex" => decode_hex(call.text(0)),
-        "base64" => STANDARD
-            .decode(call.text(0).replace(char::is_whitespace, ""))
-            .map_err(|cause| error!(INVALID_PARAMETER_VALUE, "invalid base64: {cause}")),
-        "escape" => return Value::parse(call.text(0), Type::Bytea, call.zone()),
-        other => fail!(
-            INVALID_PARAMETER_VALUE,
-            "unrecognized encoding: \"{other}\""
-        ),
-    };
-    Ok(Value::Bytes(bytes?.into()))
-}
-
-fn convert(call: &Call<'_>) -> Result<Value> {
-    if !call.text(1).replace('-', "").eq_ignore_ascii_case("utf8") {
-        fail!(
-            FEATURE_NOT_SUPPORTED,
-            "encoding \"{}\" is not supported: only UTF8 is",
-            call.text(1)
-        );
-    }
-    match str::from_utf8(call[0].as_bytes()) {
-        _ if call.expr.kind == Type::Bytea => Ok(Value::Bytes(call[0].as_bytes().into())),
-        Ok(text) if !text.contains('\0') => Ok(text.into()),
-        _ => fail!(
-            CHARACTER_NOT_IN_REPERTOIRE,
-            "invalid byte sequence for encoding \"UTF8\""
-        ),
-    }
+    let max_parts = if separator.is_empty() { 1 } else { usize::MAX };
+    text.splitn(max_parts, separator)
 }

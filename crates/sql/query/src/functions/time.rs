@@ -1,266 +1,304 @@
-//! The arithmetic of dates, times and intervals, and their constructors.
+//! The arithmetic of dates, times and intervals.
 use super::{
-    Body::{CalledOnNull, Strict},
     Call, Entries,
+    adapter::{Typed, called_on_null, strict},
 };
 use crate::{
     Interval, Result, Type, Value, Zone,
     data::{
-        calendar::{self, DAY, Date, HOUR, MINUTE, SECOND, is_infinite, out_of_range},
+        calendar::{self, DAY, Date, is_infinite, out_of_range},
         numeric,
     },
     error::fail,
 };
 
+/// The length of a month when an interval is justified.
+const MONTH_DAYS: i64 = 30;
+
 pub(super) const FUNCTIONS: Entries = &[
     (
         "now current_timestamp transaction_timestamp() timestamptz",
-        Strict(|c| now(c, c.expr.kind)),
+        strict!(now),
     ),
     (
         "current_date() date; localtimestamp() timestamp; localtime() time",
-        Strict(|c| now(c, c.expr.kind)),
+        strict!(now),
     ),
-    ("+(date, int4) date", Strict(|c| add_days(&c[0], c.int(1)))),
-    ("+(int4, date) date", Strict(|c| add_days(&c[1], c.int(0)))),
-    ("-(date, int4) date", Strict(|c| add_days(&c[0], -c.int(1)))),
-    (
-        "-(date, date) int4",
-        Strict(|c| difference(c).map(Value::Int)),
-    ),
+    ("+(date, int4) date", strict!(date_plus_days)),
+    ("+(int4, date) date", strict!(days_plus_date)),
+    ("-(date, int4) date", strict!(date_minus_days)),
+    ("-(date, date) int4", strict!(difference)),
     (
         "+(T, interval) T for time timestamp timestamptz interval",
-        Strict(|c| add(c, 0, c[1].as_interval())),
+        strict!(plus_interval),
     ),
     (
         "+(interval, T) T for time timestamp timestamptz",
-        Strict(|c| add(c, 1, c[0].as_interval())),
+        strict!(interval_plus),
     ),
     (
         "-(T, interval) T for time timestamp timestamptz interval",
-        Strict(subtract),
+        strict!(minus_interval),
     ),
     (
         "+(date, T) timestamp for interval time",
-        Strict(|c| add(c, 0, c[1].as_interval())),
+        strict!(plus_interval),
     ),
     (
         "+(T, date) timestamp for interval time",
-        Strict(|c| add(c, 1, c[0].as_interval())),
+        strict!(interval_plus),
     ),
-    ("-(date, interval) timestamp", Strict(subtract)),
-    (
-        "-(time, time) interval",
-        Strict(|c| interval([0, 0, difference(c)?.into()])),
-    ),
+    ("-(date, interval) timestamp", strict!(minus_interval)),
+    ("-(time, time) interval", strict!(time_difference)),
     (
         "-(T, T) interval for timestamp timestamptz",
-        Strict(|c| interval(carry([0, 0, difference(c)?.into()], 1, DAY))),
+        strict!(timestamp_difference),
     ),
-    (
-        "-(interval) interval",
-        Strict(|c| c[0].as_interval().negated().map(Value::Interval)),
-    ),
+    ("-(interval) interval", strict!(Interval::negated)),
     (
         "*(interval, float8) interval",
-        Strict(|c| multiply(&c[0], c.float(1))),
+        strict!(interval_times_factor),
     ),
     (
         "*(float8, interval) interval",
-        Strict(|c| multiply(&c[1], c.float(0))),
+        strict!(factor_times_interval),
+    ),
+    ("/(interval, float8) interval", strict!(divide_interval)),
+    (
+        "overlaps(T, T, T, T) bool; overlaps(T, interval, T, interval) bool; \
+         overlaps(T, T, T, interval) bool; overlaps(T, interval, T, T) bool \
+         for time timestamp timestamptz",
+        called_on_null!(overlaps),
     ),
     (
-        "/(interval, float8) interval",
-        Strict(|c| divide(&c[0], c.float(1))),
+        "age(T, T?) interval for timestamp timestamptz",
+        strict!(age),
     ),
-    (
-        "overlaps(T, T, T, T) bool; overlaps(T, interval, T, interval) bool; overlaps(T, T, T, interval) bool; \
-         overlaps(T, interval, T, T) bool for time timestamp timestamptz",
-        CalledOnNull(overlaps),
-    ),
-    ("age(T, T?) interval for timestamp timestamptz", Strict(age)),
-    (
-        "justify_hours(interval) interval",
-        Strict(|c| interval(carry(c[0].as_interval().parts(), 1, DAY))),
-    ),
-    (
-        "justify_days(interval) interval",
-        Strict(|c| interval(carry(c[0].as_interval().parts(), 0, 30))),
-    ),
+    ("justify_hours(interval) interval", strict!(justify_hours)),
+    ("justify_days(interval) interval", strict!(justify_days)),
     (
         "justify_interval(interval) interval",
-        Strict(|c| {
-            interval(carry(
-                carry([0, 0, c[0].as_interval().span()], 1, DAY),
-                0,
-                30,
-            ))
-        }),
+        strict!(justify_interval),
     ),
     (
         "isfinite(T) bool for date timestamp timestamptz interval",
-        Strict(|c| Ok((!is_infinite(&c[0])).into())),
+        strict!(is_finite),
     ),
     (
         "timezone(T, timestamptz) timestamp for text interval",
-        Strict(|c| Ok(Value::Timestamp(zone(&c[0])?.to_local(c.int(1))))),
+        strict!(to_local_time),
     ),
     (
         "timezone(T, timestamp) timestamptz for text interval",
-        Strict(|c| Ok(Value::Timestamp(zone(&c[0])?.to_instant(c.int(1))))),
-    ),
-    ("to_timestamp(float8) timestamptz", Strict(from_epoch)),
-    (
-        "make_date(int4, int4, int4) date",
-        Strict(|c| calendar::date(make_days(c)?)),
-    ),
-    (
-        "make_time(int4, int4, float8) time",
-        Strict(|c| make_time(c).map(Value::Time)),
-    ),
-    (
-        "make_timestamp(int4, int4, int4, int4, int4, float8) timestamp",
-        Strict(|c| make_timestamp(c, &Zone::utc())),
-    ),
-    (
-        "make_timestamptz(int4, int4, int4, int4, int4, float8, text?) timestamptz",
-        Strict(|c| make_timestamp(c, c.zone())),
-    ),
-    (
-        "make_interval(int4?, int4?, int4?, int4?, int4?, int4?, float8?) interval",
-        Strict(make_interval),
+        strict!(to_instant),
     ),
 ];
 
-fn now(call: &Call<'_>, kind: Type) -> Result<Value> {
-    call.session.cast(
-        &Value::Timestamp(call.session.options.now_micros),
-        Type::TimestampTz,
-        kind,
-        -1,
-    )
+fn now(call: &Call<'_>) -> Result<Value> {
+    now_as(call, call.result_kind())
 }
 
-fn interval(parts: [i128; 3]) -> Result<Value> {
-    Interval::from_parts(parts).map(Value::Interval)
+fn now_as(call: &Call<'_>, kind: Type) -> Result<Value> {
+    let now = Value::Timestamp(call.session.options.now_micros);
+    call.session.cast(&now, Type::TimestampTz, kind, -1)
 }
 
-/// Moves whole units from the part after `larger` into it, and gives both one sign.
-fn carry(mut parts: [i128; 3], larger: usize, unit: i64) -> [i128; 3] {
-    let unit = i128::from(unit);
-    let total = parts[larger] * unit + parts[larger + 1];
-    (parts[larger], parts[larger + 1]) = (total / unit, total % unit);
-    parts
-}
-
-fn add_days(date: &Value, days: i64) -> Result<Value> {
+fn date_plus_days(date: &Value, days: i64) -> Result<Value> {
     if is_infinite(date) {
-        Ok(date.clone())
-    } else {
-        calendar::date(date.as_int() + days)
+        return Ok(date.clone());
+    }
+    calendar::date(date.as_int() + days)
+}
+
+fn days_plus_date(days: i64, date: &Value) -> Result<Value> {
+    date_plus_days(date, days)
+}
+
+fn date_minus_days(date: &Value, days: i64) -> Result<Value> {
+    date_plus_days(date, -days)
+}
+
+/// Returns the days between two dates, or the microseconds between two times or timestamps.
+fn difference(end: &Value, start: &Value) -> Result<i64> {
+    match end.as_int().checked_sub(start.as_int()) {
+        Some(difference) if is_finite(end) && is_finite(start) => Ok(difference),
+        _ => Err(out_of_range("difference")),
     }
 }
 
-fn difference(call: &Call<'_>) -> Result<i64> {
-    call.int(0)
-        .checked_sub(call.int(1))
-        .filter(|_| !call.iter().any(is_infinite))
-        .ok_or_else(|| out_of_range("difference"))
+fn time_difference(end: &Value, start: &Value) -> Result<Interval> {
+    Interval::from_parts([0, 0, difference(end, start)?.into()])
 }
 
-fn add(call: &Call<'_>, index: usize, interval: Interval) -> Result<Value> {
-    match &call[index] {
+fn timestamp_difference(end: &Value, start: &Value) -> Result<Interval> {
+    let (days, micros) = carry(0, difference(end, start)?.into(), DAY);
+    Interval::from_parts([0, days, micros])
+}
+
+fn plus_interval(call: &Call<'_>, start: Typed<'_>, interval: Interval) -> Result<Value> {
+    match start.value {
         Value::Interval(other) => other.plus(interval).map(Value::Interval),
-        Value::Time(micros) => Ok(Value::Time(
-            (micros + interval.micros % DAY).rem_euclid(DAY),
-        )),
-        Value::Date(days) => interval
-            .add_to(calendar::midnight((*days).into())?, &Zone::utc())
-            .map(Value::Timestamp),
-        value => interval
-            .add_to(value.as_int(), &call.zone_of(index))
+        Value::Time(micros) => {
+            let wrapped = (micros + interval.micros % DAY).rem_euclid(DAY);
+            Ok(Value::Time(wrapped))
+        }
+        Value::Date(days) => {
+            let midnight = calendar::midnight((*days).into())?;
+            interval
+                .add_to(midnight, &Zone::utc())
+                .map(Value::Timestamp)
+        }
+        timestamp => interval
+            .add_to(timestamp.as_int(), &call.zone_for(start.kind))
             .map(Value::Timestamp),
     }
 }
 
-fn subtract(call: &Call<'_>) -> Result<Value> {
-    add(call, 0, call[1].as_interval().negated()?)
+fn interval_plus(call: &Call<'_>, interval: Interval, start: Typed<'_>) -> Result<Value> {
+    plus_interval(call, start, interval)
 }
 
-fn multiply(interval: &Value, factor: f64) -> Result<Value> {
-    interval
-        .as_interval()
-        .scaled(&|part| part * factor)
-        .map(Value::Interval)
+fn minus_interval(call: &Call<'_>, start: Typed<'_>, interval: Interval) -> Result<Value> {
+    plus_interval(call, start, interval.negated()?)
 }
 
-pub(super) fn divide(interval: &Value, divisor: f64) -> Result<Value> {
+fn interval_times_factor(interval: Interval, factor: f64) -> Result<Interval> {
+    interval.scaled(&|part| part * factor)
+}
+
+fn factor_times_interval(factor: f64, interval: Interval) -> Result<Interval> {
+    interval_times_factor(interval, factor)
+}
+
+pub(super) fn divide_interval(interval: Interval, divisor: f64) -> Result<Interval> {
     if divisor == 0.0 {
         return Err(numeric::division_by_zero());
     }
-    interval
-        .as_interval()
-        .scaled(&|part| part / divisor)
-        .map(Value::Interval)
+    interval.scaled(&|part| part / divisor)
 }
 
-/// A period has its start but not its end, unless the two are equal.
-fn overlaps(call: &Call<'_>) -> Result<Value> {
-    // NULL sorts last, so a period with one known time starts at it.
-    let period = |index: usize| -> Result<_> {
-        let (start, end) = match (&call[index], &call[index + 1]) {
-            (Value::Null, Value::Interval(_)) => (Value::Null, Value::Null),
-            (start, Value::Interval(length)) => (start.clone(), add(call, index, *length)?),
-            (start, end) => (start.clone(), end.clone()),
+/// One side of `OVERLAPS`. It includes its start but not its end, unless the two are equal.
+#[derive(PartialEq, PartialOrd)]
+struct Period {
+    start: Value,
+    end: Value,
+}
+
+impl Period {
+    fn new(call: &Call<'_>, start: Typed<'_>, end_or_length: &Value) -> Result<Self> {
+        let mut end = match end_or_length {
+            Value::Interval(_) if start.value.is_null() => Value::Null,
+            Value::Interval(length) => plus_interval(call, start, *length)?,
+            end => end.clone(),
         };
-        Ok(if start <= end {
-            (start, end)
-        } else {
-            (end, start)
-        })
-    };
+        let mut start = start.value.clone();
 
-    let left = period(0)?;
-    let right = period(2)?;
-    let (first, second) = if left <= right {
-        (left, right)
-    } else {
-        (right, left)
-    };
-    let starts_inside = first.0 < second.0 && second.0 < first.1;
-    let is_known = !first.1.is_null() && (starts_inside || !second.1.is_null());
-    Ok(is_known
-        .then_some(starts_inside || first.0 == second.0)
-        .into())
+        // NULL sorts last, so a period with one known time starts at it.
+        if start > end {
+            std::mem::swap(&mut start, &mut end);
+        }
+        Ok(Self { start, end })
+    }
 }
 
-/// Subtracts field by field. A borrowed month has the length of the earlier date's month.
-fn age(call: &Call<'_>) -> Result<Value> {
+/// Returns NULL if the answer depends on a time that is NULL.
+fn overlaps(
+    call: &Call<'_>,
+    left_start: Typed<'_>,
+    left_end: &Value,
+    right_start: Typed<'_>,
+    right_end: &Value,
+) -> Result<Option<bool>> {
+    let mut first = Period::new(call, left_start, left_end)?;
+    let mut second = Period::new(call, right_start, right_end)?;
+    if first > second {
+        std::mem::swap(&mut first, &mut second);
+    }
+
+    let starts_inside = first.start < second.start && second.start < first.end;
+    let is_known = !first.end.is_null() && (starts_inside || !second.end.is_null());
+    Ok(is_known.then_some(starts_inside || first.start == second.start))
+}
+
+/// Computes `age(end, start)`, or `age(start)` up to today's midnight.
+fn age(call: &Call<'_>, first: Typed<'_>, second: Option<i64>) -> Result<Interval> {
     if call.iter().any(is_infinite) {
         return Err(out_of_range("timestamp"));
     }
-    let local = |index| call.zone_of(0).to_local(call.int(index));
-    let (end, start) = if call.len() == 2 {
-        (local(0), local(1))
-    } else {
-        (now(call, Type::Date)?.as_int() * DAY, local(0))
+
+    let zone = call.zone_for(first.kind);
+    let first = zone.to_local(first.value.as_int());
+    let (end, start) = match second {
+        Some(second) => (first, zone.to_local(second)),
+        None => (now_as(call, Type::Date)?.as_int() * DAY, first),
     };
-    let [(later, later_time), (earlier, earlier_time)] = [end.max(start), end.min(start)]
-        .map(calendar::split)
-        .map(|(days, time)| (Date::from_days(days), time));
-    let (borrowed, micros) = calendar::split(later_time - earlier_time);
-    let days = later.day - earlier.day + borrowed;
-    let month = calendar::month_length(earlier.year, earlier.month);
-    let months = 12 * (later.year - earlier.year) + later.month - earlier.month;
-    let parts = if days < 0 {
-        [months - 1, days + month, micros]
+
+    let parts = if end < start {
+        subtract_fields(start, end).map(|part| -part)
     } else {
-        [months, days, micros]
+        subtract_fields(end, start)
     };
-    interval(parts.map(|part| i128::from(if end < start { -part } else { part })))
+    Interval::from_parts(parts.map(i128::from))
 }
 
-fn zone(value: &Value) -> Result<Zone> {
+/// Subtracts two local times field by field, and returns months, days and microseconds.
+fn subtract_fields(later: i64, earlier: i64) -> [i64; 3] {
+    let (later_days, later_time) = calendar::split(later);
+    let (earlier_days, earlier_time) = calendar::split(earlier);
+    let later = Date::from_days(later_days);
+    let earlier = Date::from_days(earlier_days);
+
+    let (day_carry, micros) = calendar::split(later_time - earlier_time);
+    let mut days = later.day - earlier.day + day_carry;
+    let mut months = 12 * (later.year - earlier.year) + later.month - earlier.month;
+
+    // A borrowed month has the length of the earlier date's month.
+    if days < 0 {
+        months -= 1;
+        days += calendar::month_length(earlier.year, earlier.month);
+    }
+    [months, days, micros]
+}
+
+fn justify_hours(interval: Interval) -> Result<Interval> {
+    let [months, days, micros] = interval.parts();
+    let (days, micros) = carry(days, micros, DAY);
+    Interval::from_parts([months, days, micros])
+}
+
+fn justify_days(interval: Interval) -> Result<Interval> {
+    let [months, days, micros] = interval.parts();
+    let (months, days) = carry(months, days, MONTH_DAYS);
+    Interval::from_parts([months, days, micros])
+}
+
+fn justify_interval(interval: Interval) -> Result<Interval> {
+    let (days, micros) = carry(0, interval.span(), DAY);
+    let (months, days) = carry(0, days, MONTH_DAYS);
+    Interval::from_parts([months, days, micros])
+}
+
+/// Moves whole large units out of the small ones, and gives both the same sign.
+fn carry(large: i128, small: i128, small_per_large: i64) -> (i128, i128) {
+    let ratio = i128::from(small_per_large);
+    let total = large * ratio + small;
+    (total / ratio, total % ratio)
+}
+
+fn is_finite(value: &Value) -> bool {
+    !is_infinite(value)
+}
+
+fn to_local_time(zone: &Value, instant: i64) -> Result<Value> {
+    Ok(Value::Timestamp(parse_zone(zone)?.to_local(instant)))
+}
+
+fn to_instant(zone: &Value, local: i64) -> Result<Value> {
+    Ok(Value::Timestamp(parse_zone(zone)?.to_instant(local)))
+}
+
+/// Returns the time zone that a name or an interval stands for.
+fn parse_zone(value: &Value) -> Result<Zone> {
     match value {
         Value::Interval(Interval {
             months: 0,
@@ -273,85 +311,4 @@ fn zone(value: &Value) -> Result<Zone> {
         ),
         name => Zone::in_query(name.as_str()),
     }
-}
-
-fn micros(seconds: f64) -> Result<i64> {
-    if seconds.abs() < 9.2e12 {
-        Ok((seconds * 1e6).round_ties_even() as i64)
-    } else {
-        Err(out_of_range("number of seconds"))
-    }
-}
-
-fn from_epoch(call: &Call<'_>) -> Result<Value> {
-    if call.float(0).is_infinite() {
-        return Ok(Value::Timestamp(call.float(0) as i64));
-    }
-    // PostgreSQL rounds relative to its own epoch.
-    let epoch = calendar::month_start(2000, 1);
-    calendar::timestamp(
-        epoch,
-        micros(call.float(0) - (epoch * DAY / SECOND) as f64)?,
-    )
-    .map(Value::Timestamp)
-}
-
-fn make_days(call: &Call<'_>) -> Result<i64> {
-    match call.int(0) {
-        0 => Err(out_of_range("year 0")),
-        year => Date {
-            year: year + i64::from(year < 0),
-            month: call.int(1),
-            day: call.int(2),
-        }
-        .to_days(),
-    }
-}
-
-fn make_time(fields: &[Value]) -> Result<i64> {
-    let hours = fields[0].as_int();
-    let minutes = fields[1].as_int();
-    let micros = micros(fields[2].as_float())?;
-    let is_valid =
-        (0..=24).contains(&hours) && (0..60).contains(&minutes) && (0..=MINUTE).contains(&micros);
-    is_valid
-        .then(|| hours * HOUR + minutes * MINUTE + micros)
-        .filter(|time| *time <= DAY)
-        .ok_or_else(|| out_of_range("time field value"))
-}
-
-fn make_timestamp(call: &Call<'_>, default_zone: &Zone) -> Result<Value> {
-    let local = calendar::timestamp(make_days(call)?, make_time(&call[3..])?)?;
-    if call.text(6).starts_with(char::is_numeric) {
-        fail!(
-            INVALID_PARAMETER_VALUE,
-            "the numeric time zone \"{}\" needs a sign",
-            call.text(6)
-        );
-    }
-
-    if call.text(6).starts_with(['+', '-']) {
-        // As in a literal, and unlike in `AT TIME ZONE`, a positive offset is east of UTC.
-        return Ok(Value::Timestamp(zone(&call[6])?.to_local(local)));
-    }
-
-    Ok(Value::Timestamp(
-        call.get(6)
-            .map(zone)
-            .transpose()?
-            .as_ref()
-            .unwrap_or(default_zone)
-            .to_instant(local),
-    ))
-}
-
-fn make_interval(call: &Call<'_>) -> Result<Value> {
-    let [years, months, weeks, days, hours, minutes] =
-        [0, 1, 2, 3, 4, 5].map(|index| i128::from(call.int_or(index, 0)));
-    let micros = i128::from(micros(call.get(6).map_or(0.0, Value::as_float))?);
-    interval([
-        12 * years + months,
-        7 * weeks + days,
-        (60 * hours + minutes) * i128::from(MINUTE) + micros,
-    ])
 }

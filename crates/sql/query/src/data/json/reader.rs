@@ -1,4 +1,5 @@
-//! Reads JSON with exact numbers, and finds the original text of members, which the type `json` keeps.
+//! Reads JSON with exact numbers, and finds the original text of members, which the type `json`
+//! keeps.
 use super::Json;
 use crate::{
     Error, Result,
@@ -24,7 +25,8 @@ impl Json {
         }
     }
 
-    /// Applies the limits of [`parse`](Self::parse) to a document that was put together from others.
+    /// Applies the limits of [`parse`](Self::parse) to a document that was put together from
+    /// others.
     pub(crate) fn check_limits(&self) -> Result<()> {
         self.count_values(&mut 0, 0)
     }
@@ -50,7 +52,8 @@ fn count_value(count: &mut usize, depth: usize) -> Result<()> {
     Ok(())
 }
 
-/// Returns the key and the text of each member of an object or an array. The keys in an array are empty.
+/// Returns the key and the text of each member of an object or an array. The keys in an array are
+/// empty.
 pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>> {
     let mut reader = Reader {
         rest: text,
