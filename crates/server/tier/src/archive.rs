@@ -9,8 +9,17 @@ use bytes::Bytes;
 use std::sync::Arc;
 use storage::Resumption;
 
-/// The end of the key of a second copy.
+/// The suffix of the key under which a manifest or a page is stored a second time.
 pub(crate) const COPY: &str = ".copy";
+
+/// How often a restore retries its commit while the earlier leader is still committing.
+const MAX_RESTORE_RETRIES: usize = 9;
+
+/// A manifest or its copy, as a listing shows it.
+struct ListedManifest {
+    number: u64,
+    key: String,
+}
 
 /// The folder of a partition in a store.
 #[derive(Clone, Debug)]
@@ -20,7 +29,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Sends no request. A restored cluster can have a `timeline` of its own.
+    /// Returns the archive of a partition, without sending a request. A restored cluster can have a
+    /// `timeline` of its own.
     pub fn new(store: Store, timeline: &str, topic: TopicId, partition: i32) -> Self {
         Self {
             store,
@@ -31,7 +41,7 @@ impl Archive {
     /// Reads the latest manifest, if there is any.
     pub fn load(&self) -> Pending<'_, Option<Manifest>> {
         Box::pin(async move {
-            let Some(&(number, _)) = self.manifests().await?.last() else {
+            let Some(number) = self.latest_number().await? else {
                 return Ok(None);
             };
             let key = self.manifest_key(number);
@@ -45,87 +55,93 @@ impl Archive {
                 }
             }
 
-            match self.manifests().await?.last() {
-                Some((latest, _)) if *latest > number => Err(Error::Conflict),
+            // Neither copy is readable. A newer commit may have deleted both since the listing.
+            match self.latest_number().await? {
+                Some(latest) if latest > number => Err(Error::Conflict),
                 _ => Err(Error::Damaged(key)),
             }
         })
     }
 
-    /// Commits a changed manifest under the next number. After an error, it may be committed all the same, so [load](Self::load) again.
+    /// Commits a changed manifest under the next number. After an error, it may be committed all
+    /// the same, so [load](Self::load) again.
     pub fn commit(&self, mut manifest: Manifest) -> Pending<'_, Manifest> {
         Box::pin(async move {
-            self.open_first_pages(&mut manifest).await?;
-            while let Some(places) = manifest.next_page() {
-                let entries = &manifest.entries[places.clone()];
-                let (page, content) =
-                    Entry::page(self.new_key(&manifest, entries[0].start, "page"), entries);
-                for suffix in ["", COPY] {
-                    self.put(&format!("{}{suffix}", page.key), content.clone())
-                        .await?;
-                }
-                manifest.entries.splice(places, [page]);
-            }
+            self.inline_leading_pages(&mut manifest).await?;
+            self.write_full_pages(&mut manifest).await?;
+
             manifest.number += 1;
             self.publish(manifest.number, manifest.encode()).await?;
             Ok(manifest)
         })
     }
 
+    /// Moves long runs of entries into pages, which keeps the manifest small.
+    async fn write_full_pages(&self, manifest: &mut Manifest) -> Result<(), Error> {
+        while let Some(indexes) = manifest.next_page() {
+            let entries = &manifest.entries[indexes.clone()];
+            let key = self.new_key(manifest, entries[0].start, "page");
+            let (page, content) = Entry::page(key, entries);
+
+            self.put(&page.key, content.clone()).await?;
+            self.put(&format!("{}{COPY}", page.key), content).await?;
+            manifest.entries.splice(indexes, [page]);
+        }
+        Ok(())
+    }
+
+    /// Creates the manifest with this number. Fails unless it directly follows the latest one.
     async fn publish(&self, number: u64, content: Bytes) -> Result<(), Error> {
         let key = self.manifest_key(number);
         if !catalog::create(&self.store, &key, &content).await? {
             return Err(Error::Conflict);
         }
 
-        // The number is also free if it is long past, or if the bucket has lost manifests.
-        let all = self.manifests().await?;
-        if all.last().is_none_or(|(latest, _)| *latest != number) {
+        // Old manifests are deleted, so a stale leader also finds its number free.
+        let listed = self.list_manifests().await?;
+        if listed.last().is_none_or(|latest| latest.number != number) {
             return Err(Error::Conflict);
         }
 
-        if number > 1 && all.iter().all(|(other, _)| *other != number - 1) {
+        // If the predecessor is missing, the bucket has lost manifests.
+        if number > 1 && listed.iter().all(|other| other.number != number - 1) {
             self.store.delete(&key).await?;
             return Err(Error::Conflict);
         }
 
         self.put(&format!("{key}{COPY}"), content).await?;
-        for (_, key) in all.iter().filter(|(other, _)| other + 1 < number) {
-            // The next commit tries again.
-            let _ = self.store.delete(key).await;
+
+        // Only the predecessor is kept. If a deletion fails, the next commit tries again.
+        for outdated in listed.iter().filter(|other| other.number + 1 < number) {
+            let _ = self.store.delete(&outdated.key).await;
         }
         Ok(())
     }
 
-    /// Makes a manifest from a restore point the latest one. That fences the leaders of lower epochs.
+    /// Makes a manifest from a restore point the latest one. That fences the leaders of lower
+    /// epochs.
     pub fn commit_restored<'a>(
         &'a self,
         manifest: &'a Manifest,
         leader_epoch: LeaderEpoch,
     ) -> Pending<'a, ()> {
         Box::pin(async move {
-            let mut attempts = 1..10;
+            let mut retries = 0;
             loop {
-                let number = self
-                    .manifests()
-                    .await?
-                    .last()
-                    .map_or(0, |(number, _)| *number);
-                match self
-                    .commit(Manifest {
-                        number,
-                        leader_epoch,
-                        ..manifest.clone()
-                    })
-                    .await
-                {
-                    Err(Error::Conflict) if attempts.next().is_some() => continue,
-                    committed => committed?,
+                let restored = Manifest {
+                    number: self.latest_number().await?.unwrap_or(0),
+                    leader_epoch,
+                    ..manifest.clone()
                 };
-
-                // They take objects for garbage that count again.
-                return Ok(self.store.delete_all(&self.sweeps()).await?);
+                match self.commit(restored).await {
+                    Ok(_) => break,
+                    Err(Error::Conflict) if retries < MAX_RESTORE_RETRIES => retries += 1,
+                    Err(error) => return Err(error),
+                }
             }
+
+            // Postponed sweeps would delete objects that the restored manifest uses again.
+            Ok(self.store.delete_all(&self.sweeps_folder()).await?)
         })
     }
 
@@ -139,7 +155,7 @@ impl Archive {
         })
     }
 
-    /// Tries twice, because a failure wastes all objects of the commit.
+    /// Writes an object. Tries twice, because a failure wastes all objects of the commit.
     async fn put(&self, key: &str, content: Bytes) -> Result<(), Error> {
         let Err(error) = self.store.put(key, content.clone()).await else {
             return Ok(());
@@ -147,7 +163,8 @@ impl Archive {
         Ok(self.store.put(key, content).await.or(Err(error))?)
     }
 
-    /// Drops the entries below `start`, and those that retention removes. The partition has `local_bytes` behind the tier.
+    /// Drops the entries below `start`, and those that retention removes. `local_bytes` is the size
+    /// of the records after the tier's end, which count toward `retention.bytes` too.
     pub fn expire<'a>(
         &'a self,
         manifest: &'a mut Manifest,
@@ -164,15 +181,17 @@ impl Archive {
                     Some(first) if retention.removes(first.size, first.time_ms, total, now_ms) => {
                         manifest.raise_start(first.end);
                     }
-                    Some(first) if first.is_page() => self.open_first_pages(manifest).await?,
+                    Some(first) if first.is_page() => self.inline_leading_pages(manifest).await?,
                     _ => return Ok(()),
                 }
             }
         })
     }
 
-    /// Retention looks at the first entry again and again, which must cost no request.
-    async fn open_first_pages(&self, manifest: &mut Manifest) -> Result<(), Error> {
+    /// Replaces leading pages with their entries, until the first entry is an object with records.
+    ///
+    /// Every retention check reads the first entry, and must not need a request for that.
+    async fn inline_leading_pages(&self, manifest: &mut Manifest) -> Result<(), Error> {
         while let Some(first) = manifest.entries.first().filter(|first| first.is_page()) {
             let entries = self.page(first).await?;
             manifest.entries.splice(..1, entries);
@@ -181,7 +200,7 @@ impl Archive {
         Ok(())
     }
 
-    /// Sets the records from `end` on aside.
+    /// Truncates the tier at `end`. Entries after that move to [`Manifest::set_aside`].
     pub fn cut<'a>(&'a self, manifest: &'a mut Manifest, end: Offset) -> Pending<'a, ()> {
         Box::pin(async move {
             while let Some(last) = manifest.entries.pop_if(|last| last.end > end) {
@@ -198,15 +217,17 @@ impl Archive {
                 hole.end = hole.end.min(end);
                 !hole.is_empty()
             });
-            (manifest.start, manifest.end, manifest.clean_end) =
-                (manifest.start.min(end), end, manifest.clean_end.min(end));
+            manifest.start = manifest.start.min(end);
+            manifest.end = end;
+            manifest.clean_end = manifest.clean_end.min(end);
             Ok(())
         })
     }
 
-    /// Retention by size and lookups by time must not count what is cut off.
+    /// Returns the part of an entry before `end`, with its size and greatest timestamp measured
+    /// again. Retention by size and lookups by time must not count what is cut off.
     async fn shorten(&self, entry: Entry, end: Offset) -> Result<Entry, Error> {
-        let mut rest = Entry {
+        let mut kept = Entry {
             end,
             size: 0,
             max_timestamp: records::NO_TIMESTAMP,
@@ -215,29 +236,33 @@ impl Archive {
         };
 
         let read = storage::Read {
-            from: rest.start,
+            from: kept.start,
             max_bytes: usize::MAX,
             upper_bound: end,
             min_one_batch: true,
         };
         let measure = async {
-            for block in &self.index(&rest).await?.blocks {
-                let batches = self.block(&rest, block).await?;
-                rest.size += batches.read(read).size as u64;
-                rest.max_timestamp = rest
+            for block in &self.index(&kept).await?.blocks {
+                let batches = self.block(&kept, block).await?;
+                kept.size += batches.read(read).size as u64;
+                kept.max_timestamp = kept
                     .max_timestamp
-                    .max(batches.max_timestamp(rest.start..end));
+                    .max(batches.max_timestamp(kept.start..end));
             }
             Ok(())
         };
 
+        // Damage must not block the truncation. The entry then counts only its readable blocks.
         match measure.await {
-            Ok(()) | Err(Error::Damaged(_)) => Ok(rest),
+            Ok(()) | Err(Error::Damaged(_)) => Ok(kept),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns what a log needs to begin at the first end of a segment from `offset` on.
+    /// Returns the state with which an empty local log can continue the tier.
+    ///
+    /// The log resumes at the first segment boundary from `offset` on, because only those have a
+    /// producer snapshot.
     pub fn resumption<'a>(
         &'a self,
         manifest: &'a Manifest,
@@ -257,16 +282,21 @@ impl Archive {
                     continue;
                 }
                 match self.producers(&entry).await {
-                    Err(Error::Damaged(_)) if entry.end < manifest.end => continue,
-                    producers => (resumption.end, resumption.producers) = (entry.end, producers?),
+                    Ok(producers) => {
+                        resumption.end = entry.end;
+                        resumption.producers = producers;
+                        break;
+                    }
+                    // A later snapshot serves as well.
+                    Err(Error::Damaged(_)) if entry.end < manifest.end => {}
+                    Err(error) => return Err(error),
                 }
-                break;
             }
             Ok(resumption)
         })
     }
 
-    /// Returns the next entry that is no page.
+    /// Returns the next entry with records, and reads the pages on the way to it.
     pub fn next_object<'a>(&'a self, walk: &'a mut Walk) -> Pending<'a, Option<Entry>> {
         Box::pin(async move {
             loop {
@@ -297,8 +327,8 @@ impl Archive {
     /// Reads the index of an object.
     pub fn index<'a>(&'a self, entry: &'a Entry) -> Pending<'a, Index> {
         Box::pin(async move {
-            Index::read(&mut &*self.read(&entry.key, entry.index).await?)
-                .ok_or_else(|| Error::Damaged(entry.key.to_string()))
+            let content = self.read(&entry.key, entry.index).await?;
+            Index::read(&mut &*content).ok_or_else(|| Error::Damaged(entry.key.to_string()))
         })
     }
 
@@ -316,6 +346,8 @@ impl Archive {
         Box::pin(self.read(&entry.key, entry.producers))
     }
 
+    /// Reads a range of an object. A missing object and a wrong checksum are both
+    /// [`Error::Damaged`].
     pub(crate) async fn read(&self, key: &str, extent: Extent) -> Result<Bytes, Error> {
         if extent.length == 0 {
             return Ok(Bytes::new());
@@ -327,30 +359,32 @@ impl Archive {
         }
     }
 
-    /// Returns the numbers and keys of the manifests and their copies, oldest first.
-    async fn manifests(&self) -> Result<Vec<(u64, String)>, Error> {
-        let objects = self
-            .store
-            .list(&format!("{}/manifests", self.folder))
-            .await?
-            .into_iter();
-        Ok(objects
-            .filter_map(|object| {
-                Some((
-                    catalog::name(&object.path)
-                        .trim_end_matches(COPY)
-                        .parse()
-                        .ok()?,
-                    object.path,
-                ))
-            })
-            .collect())
+    /// Lists the manifests and their copies, oldest first.
+    async fn list_manifests(&self) -> Result<Vec<ListedManifest>, Error> {
+        let folder = format!("{}/manifests", self.folder);
+
+        let mut manifests = Vec::new();
+        for object in self.store.list(&folder).await? {
+            if let Ok(number) = catalog::name(&object.path).trim_end_matches(COPY).parse() {
+                manifests.push(ListedManifest {
+                    number,
+                    key: object.path,
+                });
+            }
+        }
+        Ok(manifests)
+    }
+
+    async fn latest_number(&self) -> Result<Option<u64>, Error> {
+        let manifests = self.list_manifests().await?;
+        Ok(manifests.last().map(|latest| latest.number))
     }
 
     fn manifest_key(&self, number: u64) -> String {
         format!("{}/manifests/{number:020}", self.folder)
     }
 
+    /// Returns an unused key. The offset is padded so that listings are in the order of offsets.
     fn new_key(&self, manifest: &Manifest, start: Offset, kind: &str) -> Arc<str> {
         let (_, random) = uuid::Uuid::new_v4().as_u64_pair();
         format!(

@@ -1,4 +1,4 @@
-//! What a store says about itself: whose it is, and which topics have objects in it.
+//! Records which cluster owns a store, and which topics have objects in it.
 use crate::{Error, Pending};
 use base::TopicId;
 use bucket::{ErrorKind, Store};
@@ -7,9 +7,13 @@ use std::collections::BTreeMap;
 
 /// The key of the object with the cluster's id and the store's.
 const IDENTITY: &str = "cluster";
+/// The suffix of the object that marks a topic as deleted. It holds the time of the deletion.
 const DELETED: &str = ".deleted";
+/// Longer ids count as damage, so that error messages do not quote them.
+const MAX_ID_BYTES: usize = 200;
 
-/// Returns the random id that the store got when it was claimed. Fails if another cluster has claimed it.
+/// Returns the random id that the store got when it was claimed. Fails if another cluster has
+/// claimed it.
 pub fn store_id<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, Option<String>> {
     Box::pin(async move {
         let Some(content) = if_found(store.get(IDENTITY).await)? else {
@@ -19,22 +23,24 @@ pub fn store_id<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, Option
         let value = |key: &str| {
             text.lines()
                 .find_map(|line| line.strip_prefix(key))
-                .filter(|id| id.len() <= 200)
+                .filter(|id| id.len() <= MAX_ID_BYTES)
         };
 
         match value("cluster.id=").zip(value("store.id=")) {
             Some((owner, id)) if owner == cluster_id => Ok(Some(id.to_owned())),
             Some((owner, _)) => Err(Error::WrongStore(format!(
-                "{store} belongs to the cluster {owner:?}, and this is {cluster_id:?}; give each cluster a bucket or a prefix of its own"
+                "{store} belongs to the cluster {owner:?}, and this is {cluster_id:?}; give each \
+                 cluster a bucket or a prefix of its own"
             ))),
             None => Err(Error::WrongStore(format!(
-                "{store}/{IDENTITY} is damaged, or was written by another program; restore it, or use another prefix"
+                "{store}/{IDENTITY} is damaged, or was written by another program; restore it, \
+                 or use another prefix"
             ))),
         }
     })
 }
 
-/// Makes a store that of this cluster, unless somebody is faster. Returns its id.
+/// Claims a store for this cluster, unless it is claimed already. Returns the store's id.
 pub fn claim<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, String> {
     Box::pin(async move {
         let content = format!(
@@ -54,7 +60,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Sends no request.
+    /// Returns the catalog of a timeline, without sending a request.
     pub fn new(store: Store, timeline: &str) -> Self {
         Self {
             store,
@@ -75,16 +81,12 @@ impl Catalog {
     /// Returns all topics, and whether each is marked as deleted.
     pub fn topics(&self) -> Pending<'_, BTreeMap<TopicId, bool>> {
         Box::pin(async move {
+            let folder = format!("tier/{}/topics", self.timeline);
+
             let mut topics = BTreeMap::new();
-            for object in self
-                .store
-                .list(&format!("tier/{}/topics", self.timeline))
-                .await?
-            {
-                if let Ok(id) = name(&object.path)
-                    .trim_end_matches(DELETED)
-                    .parse::<TopicId>()
-                {
+            for object in self.store.list(&folder).await? {
+                let id = name(&object.path).trim_end_matches(DELETED);
+                if let Ok(id) = id.parse::<TopicId>() {
                     *topics.entry(id).or_insert(false) |= object.path.ends_with(DELETED);
                 }
             }
@@ -96,16 +98,16 @@ impl Catalog {
     pub fn mark_deleted(&self, topic: TopicId, now_ms: i64) -> Pending<'_, i64> {
         Box::pin(async move {
             let key = self.key(topic, DELETED);
-            let marked = if_found(self.store.get(&key).await)?
+            let marked_ms = if_found(self.store.get(&key).await)?
                 .and_then(|time| str::from_utf8(&time).ok()?.parse().ok());
-            if marked.is_none() {
+            if marked_ms.is_none() {
                 self.store.put(&key, now_ms.to_string().into()).await?;
             }
-            Ok(marked.unwrap_or(now_ms))
+            Ok(marked_ms.unwrap_or(now_ms))
         })
     }
 
-    /// Takes that mark back, for a topic that a restore has brought back.
+    /// Removes the deletion mark of a topic, for example after a restore has brought it back.
     pub fn unmark(&self, topic: TopicId) -> Pending<'_, ()> {
         Box::pin(async move { Ok(self.store.delete(&self.key(topic, DELETED)).await?) })
     }
@@ -133,7 +135,7 @@ impl Catalog {
     }
 }
 
-/// Returns the folder that has one for each partition of a topic.
+/// Returns the folder of a topic, which has a subfolder for each partition.
 pub fn topic_folder(timeline: &str, topic: TopicId) -> String {
     format!("tier/{timeline}/{topic}")
 }
@@ -143,11 +145,13 @@ pub(crate) fn name(key: &str) -> &str {
     key.rsplit_once('/').map_or(key, |(_, name)| name)
 }
 
-/// Creates an object. Returns whether it has this content, which it can have after an error, too.
+/// Creates an object unless it exists. Returns whether the object now has this content, which is
+/// also the case if only the response to the write was lost.
 pub(crate) async fn create(store: &Store, key: &str, content: &Bytes) -> Result<bool, Error> {
     Ok(store.create_or_confirm(key, content.clone()).await?.is_ok())
 }
 
+/// Turns the error for a missing object into `None`.
 pub(crate) fn if_found(read: bucket::Result<Bytes>) -> Result<Option<Bytes>, Error> {
     match read {
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),

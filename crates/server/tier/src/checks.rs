@@ -1,19 +1,23 @@
-//! Checks objects against their checksums: before a replica deletes its own copy, and for a restore point.
+//! Checks objects against their checksums: before a replica deletes its own copy, and for a restore
+//! point.
 //!
-//! One replica's download serves all. The object `checked` names the latest objects that were read whole, and of those the other
-//! replicas read only the index. No name is used twice, so a list that is old, damaged or lost costs only downloads.
+//! One replica's download serves all. The object `checked` lists the latest objects that were read
+//! whole, and of those the other replicas read only the index. No name is used twice, so a list
+//! that is old, damaged or lost costs only downloads.
 use crate::{
-    Archive, BLOCK_BYTES, Entry, Error, Index, Manifest, Pending, Walk,
+    Archive, BLOCK_BYTES, Entry, Error, Extent, Index, Manifest, Pending, Walk,
     catalog::{if_found, name},
 };
 use base::Offset;
 use std::ops::Range;
 
-/// The names in the list stand for up to 16 GiB.
+/// Maximum number of verified objects to remember. 512 objects of 32 MiB cover 16 GiB.
 const MAX_CHECKED: usize = 512;
 
 impl Archive {
-    /// Returns the first of these offsets whose object is missing or damaged. `verify` gets those that no replica has read whole.
+    /// Returns the first of these offsets whose object is missing or damaged.
+    ///
+    /// Calls `verify` for each object that no replica has verified yet.
     pub fn first_lost<'a, 'b: 'a>(
         &'a self,
         manifest: &'a Manifest,
@@ -21,15 +25,12 @@ impl Archive {
         verify: &'a (dyn Fn(Entry) -> Pending<'b, ()> + Sync),
     ) -> Pending<'a, Option<Offset>> {
         Box::pin(async move {
-            let key = format!("{}/checked", self.folder);
-            let list = if_found(self.store.get(&key).await)?.unwrap_or_default();
-            let mut checked: Vec<String> = String::from_utf8_lossy(&list)
-                .lines()
-                .map(String::from)
-                .collect();
+            let mut checked = self.read_checked_list().await?;
             let mut walk = Walk::new(&manifest.entries, offsets.start);
             let mut intact_end = offsets.start;
-            let mut downloaded = 0;
+            let mut downloaded_bytes = 0;
+
+            // An error leaves only this block, so that the progress up to it is still recorded.
             let check = async {
                 while intact_end < offsets.end
                     && let Some(entry) = self.next_object(&mut walk).await?
@@ -40,7 +41,7 @@ impl Archive {
                     } else {
                         verify(entry.clone()).await?;
                         checked.push(object);
-                        downloaded += entry.size;
+                        downloaded_bytes += entry.size;
                     }
                     intact_end = entry.end;
                 }
@@ -49,10 +50,8 @@ impl Archive {
 
             let result = check.await;
             // A write costs more than a few small reads.
-            if downloaded >= BLOCK_BYTES as u64 {
-                let latest = checked[checked.len().saturating_sub(MAX_CHECKED)..].join("\n");
-                // A bucket that takes no writes must not keep the disks full.
-                let _ = self.store.put(&key, latest.into()).await;
+            if downloaded_bytes >= BLOCK_BYTES as u64 {
+                self.write_checked_list(&checked).await;
             }
 
             match result {
@@ -63,7 +62,27 @@ impl Archive {
         })
     }
 
-    /// Reads all objects of a manifest, and returns the offsets that are lost, each with the reason.
+    async fn read_checked_list(&self) -> Result<Vec<String>, Error> {
+        let content = if_found(self.store.get(&self.checked_list_key()).await)?.unwrap_or_default();
+        let text = String::from_utf8_lossy(&content);
+        Ok(text.lines().map(String::from).collect())
+    }
+
+    async fn write_checked_list(&self, names: &[String]) {
+        let latest = &names[names.len().saturating_sub(MAX_CHECKED)..];
+        let content = latest.join("\n").into();
+
+        // Errors are ignored: replicas must be able to free their disks while the bucket rejects
+        // writes.
+        let _ = self.store.put(&self.checked_list_key(), content).await;
+    }
+
+    fn checked_list_key(&self) -> String {
+        format!("{}/checked", self.folder)
+    }
+
+    /// Reads all objects of a manifest, and returns the offsets that are lost, each with the
+    /// reason.
     pub fn losses<'a>(
         &'a self,
         manifest: &'a Manifest,
@@ -84,17 +103,14 @@ impl Archive {
                 }
             }
 
-            losses.extend(
-                manifest
-                    .holes
-                    .iter()
-                    .map(|hole| (hole.clone(), Error::Missing(hole.clone()))),
-            );
+            for hole in &manifest.holes {
+                losses.push((hole.clone(), Error::Missing(hole.clone())));
+            }
             Ok(losses)
         })
     }
 
-    /// Checks an object with one request, and has all of it in memory.
+    /// Checks an object with one request, which holds the whole object in memory.
     pub fn verify_object<'a>(&'a self, entry: &'a Entry) -> Pending<'a, ()> {
         Box::pin(async move {
             let length = entry.index.range().end.max(entry.producers.range().end);
@@ -108,7 +124,7 @@ impl Archive {
         })
     }
 
-    /// Checks an object with a request for each block, which ends in time on a slow link too.
+    /// Checks an object with one request per block, so that no request times out on a slow link.
     pub fn verify_blocks<'a>(&'a self, entry: &'a Entry) -> Pending<'a, ()> {
         Box::pin(async move {
             for block in self.index(entry).await?.blocks {
@@ -119,15 +135,17 @@ impl Archive {
     }
 }
 
+/// Whether the index, each block and the producer snapshot match their checksums.
 fn is_intact(entry: &Entry, content: &[u8]) -> bool {
-    let index = entry
-        .index
-        .within(content)
-        .and_then(|mut index| Index::read(&mut index));
-    index.is_some_and(|index| {
-        index
-            .blocks
-            .iter()
-            .all(|block| block.extent.within(content).is_some())
-    }) && entry.producers.within(content).is_some()
+    let index_bytes = entry.index.within(content);
+    let Some(index) = index_bytes.and_then(|mut bytes| Index::read(&mut bytes)) else {
+        return false;
+    };
+
+    let matches_checksum = |extent: Extent| extent.within(content).is_some();
+    index
+        .blocks
+        .iter()
+        .all(|block| matches_checksum(block.extent))
+        && matches_checksum(entry.producers)
 }

@@ -1,4 +1,5 @@
-//! Pure: the encoding of manifests, pages and indexes. Numbers have 64 bits, big-endian. Lists and texts begin with their length.
+//! Pure: the encoding of manifests, pages and indexes. Numbers have 64 bits, big-endian. Lists and
+//! texts begin with their length.
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -39,10 +40,8 @@ impl Extent {
     }
 
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        write(
-            out,
-            &[self.position as i64, self.length.into(), self.crc.into()],
-        );
+        let fields = [self.position as i64, self.length.into(), self.crc.into()];
+        write(out, &fields);
     }
 
     pub(crate) fn read(input: &mut &[u8]) -> Option<Self> {
@@ -73,11 +72,12 @@ pub fn unseal(sealed: &[u8]) -> Option<&[u8]> {
 }
 
 pub(crate) fn write(out: &mut Vec<u8>, numbers: &[i64]) {
-    numbers
-        .iter()
-        .for_each(|number| out.extend(number.to_be_bytes()));
+    for number in numbers {
+        out.extend(number.to_be_bytes());
+    }
 }
 
+/// Takes `N` numbers from the start of the input. Returns `None` if it is too short.
 pub(crate) fn read<const N: usize>(input: &mut &[u8]) -> Option<[i64; N]> {
     let (numbers, _) = input.split_off(..8 * N)?.as_chunks();
     Some(std::array::from_fn(|at| i64::from_be_bytes(numbers[at])))

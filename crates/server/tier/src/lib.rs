@@ -1,23 +1,29 @@
 //! The remote tier of a partition: its layout in a bucket, and what to upload and delete.
 //!
-//! The model: a partition's [`Archive`] has numbered [`Manifest`]s, of which the highest counts. A manifest lists objects by their
-//! offsets. Older entries move to immutable pages, which form a tree, so it grows with the logarithm of their number.
+//! The model: a partition's [`Archive`] has numbered [`Manifest`]s, of which the highest is the
+//! current one. A manifest lists objects by their offsets. Older entries move to immutable pages,
+//! which form a tree, so it grows with the logarithm of their number.
 //!
 //! ```text
-//! cluster                                       whose bucket this is
-//! tier/TIMELINE/topics/TOPIC-ID                 the topic's name; TOPIC-ID.deleted has the time of its deletion
-//! tier/TIMELINE/TOPIC-ID/PARTITION/manifests/NUMBER
-//!                                 /objects/OFFSET-NUMBER-RANDOM.log   batches, their index, a producer snapshot
-//!                                 /objects/OFFSET-NUMBER-RANDOM.page
-//!                                 /sweeps/TIME                        a manifest by which objects are deleted later
-//!                                 /checked                            the latest objects that were read back
+//! cluster                                       the id of the cluster that owns the store
+//! tier/TIMELINE/topics/TOPIC-ID                 the topic's name
+//! tier/TIMELINE/topics/TOPIC-ID.deleted         the time of its deletion
+//! tier/TIMELINE/TOPIC-ID/PARTITION/
+//!     manifests/NUMBER
+//!     objects/OFFSET-NUMBER-RANDOM.log          batches, their index, a producer snapshot
+//!     objects/OFFSET-NUMBER-RANDOM.page         older entries of the manifest
+//!     sweeps/TIME                               a manifest whose garbage is deleted later
+//!     checked                                   the latest objects that were verified
 //! ```
 //!
 //! Invariants:
-//! - A manifest is created only if its number is free. So a leader's first commit fences the leader before it.
-//! - An object names the manifest that was current when it was written, and only the next manifest can add it. If a later one lacks
-//!   it, it is garbage for good. No name is used twice.
-//! - Whatever refers to bytes has their checksum. Manifests and pages have a `.copy`, so a damaged object costs only its records.
+//! - A manifest is created only if its number is free. So a leader's first commit fences the leader
+//!   before it.
+//! - An object's key has the number of the manifest that was current when it was written, and only
+//!   the next manifest can add it. If a later one lacks it, it is garbage for good. No name is used
+//!   twice.
+//! - Whatever refers to bytes has their checksum. Manifests and pages have a `.copy`, so a damaged
+//!   object costs only its records.
 //!
 //! Not here: tasks, caches and clocks (`broker`).
 //!
@@ -26,6 +32,7 @@
 #![warn(missing_docs)]
 
 mod archive;
+mod batches;
 pub mod catalog;
 mod checks;
 mod codec;
@@ -39,10 +46,11 @@ mod sweep;
 mod tests;
 
 pub use archive::Archive;
+pub use batches::BlockBatches;
 pub use codec::{Extent, crc32c, seal, unseal};
 pub use error::Error;
 pub use manifest::{Entry, Manifest, Walk};
-pub use object::{BLOCK_BYTES, Block, BlockBatches, Index, ObjectBuilder};
+pub use object::{BLOCK_BYTES, Block, Index, ObjectBuilder};
 pub use settings::{open_store, remote_url};
 pub use sweep::SweepScope;
 

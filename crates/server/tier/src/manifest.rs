@@ -19,15 +19,16 @@ pub struct Manifest {
     pub start: Offset,
     /// The offset after the last record.
     pub end: Offset,
-    /// The records below are compacted.
+    /// The offset up to which the records are compacted.
     pub clean_end: Offset,
     /// Each leader epoch with its first offset.
     pub epochs: Vec<(i32, i64)>,
     /// Offsets whose records are lost.
     pub holes: Vec<Range<Offset>>,
-    /// In the order of their offsets. The first is no page.
+    /// The objects and pages, in the order of their offsets. The first is never a page.
     pub entries: Vec<Entry>,
-    /// What unclean elections have cut off. It stays until the log start passes it.
+    /// The entries that unclean elections have truncated. They stay until the log start offset
+    /// passes them.
     pub set_aside: Vec<Entry>,
 }
 
@@ -44,7 +45,7 @@ pub struct Entry {
     pub objects: u64,
     /// The greatest record time, or -1.
     pub max_timestamp: i64,
-    /// The time that retention goes by.
+    /// The timestamp from which retention measures its age.
     pub time_ms: i64,
     /// 0 for records. A page has entries of the level below its own.
     pub level: u8,
@@ -99,34 +100,35 @@ impl Manifest {
         };
     }
 
+    /// Advances the log start offset, and drops everything that ends before it.
     pub(crate) fn raise_start(&mut self, start: Offset) {
         let start = self.start.max(start);
-        (self.start, self.end) = (start, self.end.max(start));
+        self.start = start;
+        self.end = self.end.max(start);
+
         self.entries.retain(|entry| entry.end > start);
         self.set_aside.retain(|entry| entry.end > start);
         self.holes.retain(|hole| hole.end > start);
     }
 
-    /// Returns up to where the tier has the same records as a log with these epochs. Offsets whose epoch one side does not know
-    /// count as the same.
+    /// Returns up to where the tier has the same records as a log with these epochs. Offsets whose
+    /// epoch one side does not know count as the same.
     pub fn common_end(&self, epochs: &[(i32, i64)], log_end: Offset) -> Offset {
-        let at = |epochs: &[(i32, i64)], offset: i64| {
-            epochs[..epochs.partition_point(|(_, start)| *start <= offset)]
-                .last()
-                .map(|(epoch, _)| *epoch)
-        };
-        let differs = |offset: &i64| {
-            at(&self.epochs, *offset)
-                .zip(at(epochs, *offset))
-                .is_some_and(|(a, b)| a != b)
-        };
-        let changes = self
+        let has_diverged =
+            |offset: &i64| match (epoch_at(&self.epochs, *offset), epoch_at(epochs, *offset)) {
+                (Some(remote), Some(local)) => remote != local,
+                _ => false,
+            };
+
+        // The two histories can only diverge where one of them begins an epoch.
+        let epoch_starts = self
             .epochs
             .iter()
             .chain(epochs)
             .map(|(_, start)| self.start.0.max(*start));
-        changes
-            .filter(differs)
+
+        epoch_starts
+            .filter(has_diverged)
             .map(Offset)
             .fold(self.end.min(log_end), Offset::min)
     }
@@ -139,15 +141,17 @@ impl Manifest {
             .fold(self.common_end(epochs, local.end), Offset::min)
     }
 
-    /// Returns the places of the entries that should become a page next.
+    /// Returns the indexes of the entries that should become a page next.
     pub(crate) fn next_page(&self) -> Option<Range<usize>> {
-        let mut at = 1;
+        // The first entry stays in the manifest, where retention reads it.
+        let mut run_start = 1;
         for run in self.entries.get(1..)?.chunk_by(|a, b| a.level == b.level) {
-            // Twice as many, or a page that retention has opened would be written again at once.
+            // The run must fill two pages. Otherwise a page that retention has just inlined would
+            // be written again at once.
             if run.len() >= 2 * PAGE_ENTRIES {
-                return Some(at..at + PAGE_ENTRIES);
+                return Some(run_start..run_start + PAGE_ENTRIES);
             }
-            at += run.len();
+            run_start += run.len();
         }
         None
     }
@@ -167,10 +171,10 @@ impl Manifest {
             ],
         );
         write_list(&mut out, &self.epochs, |(epoch, start), out| {
-            write(out, &[(*epoch).into(), *start])
+            write(out, &[(*epoch).into(), *start]);
         });
         write_list(&mut out, &self.holes, |hole, out| {
-            write(out, &[hole.start.0, hole.end.0])
+            write(out, &[hole.start.0, hole.end.0]);
         });
         write_list(&mut out, &self.entries, Entry::write);
         write_list(&mut out, &self.set_aside, Entry::write);
@@ -200,6 +204,12 @@ impl Manifest {
             set_aside: read_list(input, Entry::read)?,
         })
     }
+}
+
+/// Returns the leader epoch of an offset, given each epoch with its first offset.
+fn epoch_at(epochs: &[(i32, i64)], offset: i64) -> Option<i32> {
+    let begun = epochs.partition_point(|(_, start)| *start <= offset);
+    epochs[..begun].last().map(|(epoch, _)| *epoch)
 }
 
 impl Entry {
@@ -266,6 +276,8 @@ impl Entry {
             level,
             key_length,
         ] = read(input)?;
+        let key = input.split_off(..usize::try_from(key_length).ok()?)?;
+
         Some(Self {
             start: Offset(start),
             end: Offset(end),
@@ -274,37 +286,36 @@ impl Entry {
             max_timestamp,
             time_ms,
             level: level.try_into().ok()?,
-            key: str::from_utf8(input.split_off(..usize::try_from(key_length).ok()?)?)
-                .ok()?
-                .into(),
+            key: str::from_utf8(key).ok()?.into(),
             index: Extent::read(input)?,
             producers: Extent::read(input)?,
         })
     }
 }
 
-/// Yields entries in the order of their offsets. The caller reads the pages that it wants to [enter](Self::enter).
+/// Yields entries in the order of their offsets. The caller reads the pages that it wants to
+/// [enter](Self::enter).
 #[derive(Debug)]
 pub struct Walk {
-    /// The next one is last.
-    rest: Vec<Entry>,
+    /// The entries still to visit. The next one is last.
+    stack: Vec<Entry>,
     from: Offset,
 }
 
 impl Walk {
-    /// Begins with the first entry that ends behind `from`.
+    /// Begins with the first entry that ends after `from`.
     pub fn new(entries: &[Entry], from: Offset) -> Self {
         let mut walk = Self {
-            rest: Vec::new(),
+            stack: Vec::new(),
             from,
         };
         walk.enter(entries);
         walk
     }
 
-    /// Goes on with the entries of the page that came last.
+    /// Descends into a page: these entries are yielded next.
     pub fn enter(&mut self, entries: &[Entry]) {
-        self.rest.extend(
+        self.stack.extend(
             entries
                 .iter()
                 .rev()
@@ -318,6 +329,6 @@ impl Iterator for Walk {
     type Item = Entry;
 
     fn next(&mut self) -> Option<Entry> {
-        self.rest.pop()
+        self.stack.pop()
     }
 }

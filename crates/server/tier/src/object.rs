@@ -1,22 +1,22 @@
-//! Pure: an object with records. It has whole batches as a segment has them, then their index, then a producer snapshot.
+//! Pure: an object with records. It has whole batches as a segment has them, then their index, then
+//! a producer snapshot.
 use crate::{
     Entry,
+    batches::headers,
     codec::{Extent, read, read_list, write, write_list},
 };
 use base::{Offset, ProducerId};
 use bytes::Bytes;
-use records::{BatchHeader, HEADER_LEN, NO_TIMESTAMP, RecordReader};
+use records::NO_TIMESTAMP;
 use std::{ops::Range, sync::Arc};
-use storage::{AbortedTransaction, FetchedRecords, Read, TimestampedOffset};
+use storage::AbortedTransaction;
 
-/// The size from which a block takes no further batch.
+/// A block is closed as soon as it reaches this size.
 pub const BLOCK_BYTES: usize = 4 << 20;
-/// The size from which an object takes no further batch. It is written with one request, from memory.
+/// An object is full at this size. It is written with one request, from memory.
 const OBJECT_BYTES: usize = 32 << 20;
-/// Distance between the places at which a search in a block can begin.
-const MARK_BYTES: usize = 32 << 10;
 
-/// What a reader must know of an object.
+/// The index of an object: where its blocks are, and which transactions were aborted.
 #[derive(Debug, Default)]
 pub struct Index {
     /// In the order of their offsets.
@@ -39,7 +39,7 @@ pub struct Block {
 }
 
 impl Index {
-    /// Returns the blocks that end behind an offset.
+    /// Returns the blocks that end after an offset.
     pub fn blocks_from(&self, offset: Offset) -> &[Block] {
         &self.blocks[self.blocks.partition_point(|block| block.end <= offset)..]
     }
@@ -101,7 +101,8 @@ impl Index {
 /// Collects the content of one object.
 #[derive(Debug)]
 pub struct ObjectBuilder {
-    /// The offsets that it stands for. Their end moves with each batch, and the caller may move it further.
+    /// The offsets that it stands for. Their end moves with each batch, and the caller may move it
+    /// further.
     pub offsets: Range<Offset>,
     /// The aborted transactions that overlap them.
     pub aborted: Vec<AbortedTransaction>,
@@ -112,7 +113,7 @@ pub struct ObjectBuilder {
     content: Vec<u8>,
     blocks: Vec<Block>,
     /// The block that takes the next batch. Its extent has only a position.
-    open: Option<Block>,
+    open_block: Option<Block>,
 }
 
 impl ObjectBuilder {
@@ -124,9 +125,10 @@ impl ObjectBuilder {
             aborted: Vec::new(),
             producers: Bytes::new(),
             time_ms,
+            // The extra eighth is for the last batch, the index and the producer snapshot.
             content: Vec::with_capacity(expected + expected / 8),
             blocks: Vec::new(),
-            open: None,
+            open_block: None,
         }
     }
 
@@ -143,33 +145,35 @@ impl ObjectBuilder {
     /// Adds whole batches, which may come in pieces.
     pub fn push(&mut self, pieces: &[Bytes]) {
         let from = self.content.len();
-        pieces
-            .iter()
-            .for_each(|piece| self.content.extend_from_slice(piece));
-        for (place, header) in headers(&self.content, from) {
+        for piece in pieces {
+            self.content.extend_from_slice(piece);
+        }
+
+        for (range, header) in headers(&self.content, from) {
             let extent = Extent {
-                position: place.start as u64,
+                position: range.start as u64,
                 ..Extent::default()
             };
-            let block = self.open.get_or_insert(Block {
+            let block = self.open_block.get_or_insert(Block {
                 start: header.base_offset,
                 end: Offset::NONE,
                 max_timestamp: NO_TIMESTAMP,
                 extent,
             });
-            (block.end, self.offsets.end) = (header.next_offset(), header.next_offset());
+            self.offsets.end = header.next_offset();
+            block.end = header.next_offset();
             block.max_timestamp = block.max_timestamp.max(header.max_timestamp);
 
-            if place.end - block.extent.position as usize >= BLOCK_BYTES {
-                self.blocks.extend(
-                    self.open
-                        .take()
-                        .map(|block| close(block, &self.content[..place.end])),
-                );
+            let block_bytes = range.end - block.extent.position as usize;
+            if block_bytes >= BLOCK_BYTES {
+                self.blocks
+                    .push(with_checksum(*block, &self.content[..range.end]));
+                self.open_block = None;
             }
         }
     }
 
+    /// Appends the index and the producer snapshot. Returns the manifest's entry and the content.
     pub(crate) fn finish(self, key: Arc<str>) -> (Entry, Bytes) {
         let Self {
             offsets,
@@ -178,9 +182,9 @@ impl ObjectBuilder {
             time_ms,
             mut content,
             mut blocks,
-            open,
+            open_block,
         } = self;
-        blocks.extend(open.map(|block| close(block, &content)));
+        blocks.extend(open_block.map(|block| with_checksum(block, &content)));
 
         let max_timestamp = blocks
             .iter()
@@ -192,6 +196,7 @@ impl ObjectBuilder {
         let index = Extent::of(&content, size);
         let index_end = content.len();
         content.extend_from_slice(&producers);
+
         let entry = Entry {
             start: offsets.start,
             end: offsets.end,
@@ -212,105 +217,10 @@ impl ObjectBuilder {
     }
 }
 
-fn close(block: Block, content: &[u8]) -> Block {
+/// Completes the extent of a block that ends where `content` ends.
+fn with_checksum(block: Block, content: &[u8]) -> Block {
     Block {
         extent: Extent::of(content, block.extent.position as usize),
         ..block
-    }
-}
-
-/// Returns the place and the header of each whole batch from a position on.
-fn headers(bytes: &[u8], mut position: usize) -> impl Iterator<Item = (Range<usize>, BatchHeader)> {
-    std::iter::from_fn(move || {
-        let header = BatchHeader::read(bytes.get(position..)?).ok()?;
-        let start = position;
-        position += header.size_in_bytes();
-        (position <= bytes.len()).then_some((start..position, header))
-    })
-}
-
-/// The batches of a block, whose checksum was right.
-#[derive(Debug)]
-pub struct BlockBatches {
-    bytes: Bytes,
-    /// The base offsets and positions of some batches.
-    marks: Vec<(Offset, usize)>,
-}
-
-impl BlockBatches {
-    pub(crate) fn new(bytes: Bytes) -> Self {
-        let mut marks: Vec<(Offset, usize)> = Vec::new();
-        for (place, header) in headers(&bytes, 0) {
-            if marks
-                .last()
-                .is_none_or(|(_, last)| place.start >= last + MARK_BYTES)
-            {
-                marks.push((header.base_offset, place.start));
-            }
-        }
-        Self { bytes, marks }
-    }
-
-    fn within(&self, offsets: Range<Offset>) -> impl Iterator<Item = (Range<usize>, BatchHeader)> {
-        let Range { start, end } = offsets;
-        let mark = self.marks[..self.marks.partition_point(|(offset, _)| *offset <= start)].last();
-        headers(&self.bytes, mark.map_or(0, |(_, position)| *position))
-            .skip_while(move |(_, header)| header.last_offset() < start)
-            .take_while(move |(_, header)| header.last_offset() < end)
-    }
-
-    /// Returns batches as a log does, in one chunk at most.
-    pub fn read(&self, read: Read) -> FetchedRecords {
-        let mut found = FetchedRecords {
-            base_offset: read.from,
-            next_offset: read.from,
-            ..Default::default()
-        };
-        let mut end = 0;
-
-        for (place, header) in self.within(read.from..read.upper_bound) {
-            let is_first = found.size == 0;
-            if found.size + place.len() > read.max_bytes && !(is_first && read.min_one_batch) {
-                found.first_batch_too_large = is_first;
-                break;
-            }
-            if is_first {
-                found.base_offset = header.base_offset;
-            }
-            (found.size, found.next_offset, end) =
-                (found.size + place.len(), header.next_offset(), place.end);
-        }
-
-        if found.size > 0 {
-            found.chunks.push(self.bytes.slice(end - found.size..end));
-        }
-        found
-    }
-
-    /// Returns the greatest time of the batches at these offsets.
-    pub fn max_timestamp(&self, offsets: Range<Offset>) -> i64 {
-        self.within(offsets)
-            .map(|(_, header)| header.max_timestamp)
-            .fold(NO_TIMESTAMP, i64::max)
-    }
-
-    /// Returns the first record at these offsets whose time is at least `timestamp`. As a log does, it skips unreadable records.
-    pub fn find_time(&self, timestamp: i64, offsets: Range<Offset>) -> Option<TimestampedOffset> {
-        let start = offsets.start;
-        self.within(offsets)
-            .filter(|(_, header)| header.max_timestamp >= timestamp)
-            .find_map(|(place, header)| {
-                let body = self.bytes.slice(place.start + HEADER_LEN..place.end);
-                let mut records = RecordReader::new(&header, &body, usize::MAX)
-                    .ok()?
-                    .map_while(Result::ok);
-                let found = records
-                    .find(|record| record.timestamp >= timestamp && record.offset >= start)?;
-                Some(TimestampedOffset {
-                    timestamp: found.timestamp,
-                    offset: found.offset,
-                    leader_epoch: header.partition_leader_epoch,
-                })
-            })
     }
 }

@@ -1,4 +1,5 @@
-//! Pure: what a topic's settings say about uploads, retention and compaction, and which settings contradict each other.
+//! Pure: what a topic's settings say about uploads, retention and compaction, and which settings
+//! contradict each other.
 use crate::{Entry, Manifest};
 use base::Offset;
 use config::TopicConfig;
@@ -48,28 +49,38 @@ impl Retention {
         }
     }
 
-    /// Whether the oldest `size` bytes of `total` go, whose newest record is of `time_ms`.
+    /// Whether retention removes the oldest `size` bytes of a log of `total` bytes. `time_ms` is
+    /// the timestamp of their newest record.
     pub fn removes(&self, size: u64, time_ms: i64, total: u64, now_ms: i64) -> bool {
-        self.bytes
-            .is_some_and(|limit| total > limit && total - limit >= size)
-            || self.ms.is_some_and(|limit| age(time_ms, now_ms) > limit)
+        // As in Kafka, retention by size never shrinks a log below its limit.
+        let is_too_large = self
+            .bytes
+            .is_some_and(|limit| total > limit && total - limit >= size);
+        let is_too_old = self.ms.is_some_and(|limit| age(time_ms, now_ms) > limit);
+
+        is_too_large || is_too_old
     }
 
-    /// Returns the oldest segments that go. The active one can be among them, unless it is empty.
+    /// Returns the oldest segments that retention removes. The active one can be among them, unless
+    /// it is empty.
     pub fn expired<'a>(&self, segments: &'a [SegmentFacts], now_ms: i64) -> &'a [SegmentFacts] {
         let mut total: u64 = segments.iter().map(|segment| segment.size).sum();
-        let goes = |segment: &&SegmentFacts| {
-            let goes = total > 0
-                && (segment.size == 0
-                    || self.removes(segment.size, time_of(segment, now_ms), total, now_ms));
+
+        for (index, segment) in segments.iter().enumerate() {
+            let time_ms = time_of(segment, now_ms);
+            let is_expired =
+                segment.size == 0 || self.removes(segment.size, time_ms, total, now_ms);
+            if total == 0 || !is_expired {
+                return &segments[..index];
+            }
             total -= segment.size;
-            goes
-        };
-        &segments[..segments.iter().take_while(goes).count()]
+        }
+        segments
     }
 }
 
-/// A timestamp in the future must not keep a segment on the disk.
+/// Returns the time from which a segment's age is measured. A timestamp in the future must not keep
+/// a segment on the disk.
 fn time_of(segment: &SegmentFacts, now_ms: i64) -> i64 {
     segment
         .largest_timestamp
@@ -91,7 +102,8 @@ pub fn not_uploaded(segments: &[SegmentFacts], tier_end: Offset) -> &[SegmentFac
     &closed[closed.partition_point(|segment| segment.end <= tier_end)..]
 }
 
-/// Returns those of them that are uploaded now: they lie below the last stable offset, and have waited for `remote.copy.lag.*`.
+/// Returns the segments that are due for upload: they lie below the last stable offset, and have
+/// waited for `remote.copy.lag.*`.
 pub fn uploads<'a>(
     topic: &TopicConfig,
     segments: &'a [SegmentFacts],
@@ -99,22 +111,26 @@ pub fn uploads<'a>(
     stable_end: Offset,
     now_ms: i64,
 ) -> &'a [SegmentFacts] {
+    // A negative lag stands for the local retention.
     let local = Retention::local(topic);
     let lag_ms = u64::try_from(topic.remote_copy_lag_ms).ok().or(local.ms);
     let lag_bytes = u64::try_from(topic.remote_copy_lag_bytes)
         .ok()
         .or(local.bytes);
+
     let waiting = not_uploaded(segments, tier_end);
-    let mut newer: u64 = waiting
+    let mut newer_bytes: u64 = waiting
         .iter()
         .chain(segments.last())
         .map(|segment| segment.size)
         .sum();
+
     let is_due = |segment: &&SegmentFacts| {
-        newer -= segment.size;
+        newer_bytes -= segment.size;
         let has_waited = lag_ms.is_some_and(|lag| age(time_of(segment, now_ms), now_ms) >= lag)
-            || lag_bytes.is_some_and(|lag| newer >= lag);
-        // Only the tier is compacted.
+            || lag_bytes.is_some_and(|lag| newer_bytes >= lag);
+
+        // A compacted topic does not wait, because its records are compacted only in the tier.
         !topic.remote_log_copy_disable
             && segment.end <= stable_end
             && (has_waited || topic.cleanup_policy.compact)
@@ -122,7 +138,8 @@ pub fn uploads<'a>(
     &waiting[..waiting.iter().take_while(is_due).count()]
 }
 
-/// Returns the bytes of the segments that have no record in the tier, so that no offset counts twice.
+/// Returns the bytes of the segments that have no record in the tier, so that no offset counts
+/// twice.
 pub fn local_bytes(segments: &[SegmentFacts], local_start: Offset, tier_end: Offset) -> u64 {
     let starts = [local_start]
         .into_iter()
@@ -135,55 +152,91 @@ pub fn local_bytes(segments: &[SegmentFacts], local_start: Offset, tier_end: Off
         .sum()
 }
 
-/// Returns how many of the manifest's entries are compacted now.
+/// Returns how many of the manifest's first entries to compact, or `None` if no compaction is due.
 pub fn compaction(topic: &TopicConfig, manifest: &Manifest, now_ms: i64) -> Option<usize> {
     let is_old = |entry: &&Entry| age(entry.time_ms, now_ms) >= millis(topic.min_compaction_lag_ms);
-    let (clean, rest) = manifest.entries.split_at(
-        manifest
-            .entries
-            .partition_point(|entry| entry.end <= manifest.clean_end),
-    );
+    let clean_count = manifest
+        .entries
+        .partition_point(|entry| entry.end <= manifest.clean_end);
+    let (clean, rest) = manifest.entries.split_at(clean_count);
     let dirty = &rest[..rest.iter().take_while(is_old).count()];
-    let [clean_bytes, dirty_bytes] =
-        [clean, dirty].map(|entries| entries.iter().map(|entry| entry.size).sum::<u64>() as f64);
+
+    let size_of = |entries: &[Entry]| entries.iter().map(|entry| entry.size).sum::<u64>() as f64;
+    let clean_bytes = size_of(clean);
+    let dirty_bytes = size_of(dirty);
     let is_overdue = age(dirty.first()?.time_ms, now_ms) > millis(topic.max_compaction_lag_ms);
     let is_due =
         is_overdue || dirty_bytes > (clean_bytes + dirty_bytes) * topic.min_cleanable_dirty_ratio;
-    // A lost marker or tombstone decides about the records around it.
+
+    // A hole may have held a transaction marker or a tombstone. Without it, compaction could keep
+    // the wrong records.
     (topic.cleanup_policy.compact && manifest.holes.is_empty() && is_due)
         .then_some(clean.len() + dirty.len())
 }
 
-/// Refuses settings of a topic that contradict each other, or that would drop the remote tier by accident.
+/// Refuses settings of a topic that contradict each other, or that would drop the remote tier by
+/// accident.
 pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
     if !topic.remote_storage_enable {
-        return match was_tiered && !topic.remote_log_delete_on_disable {
-            true => Err("turning `remote.storage.enable` off deletes the remote records; confirm that with `remote.log.delete.on.disable=true`, or keep them and set `remote.log.copy.disable=true`".to_owned()),
-            false => Ok(()),
-        };
+        if was_tiered && !topic.remote_log_delete_on_disable {
+            return Err(
+                "turning `remote.storage.enable` off deletes the remote records; confirm that \
+                 with `remote.log.delete.on.disable=true`, or keep them and set \
+                 `remote.log.copy.disable=true`"
+                    .to_owned(),
+            );
+        }
+        return Ok(());
     }
 
     if topic.cleanup_policy.compact && topic.remote_log_copy_disable {
         return Err(
-            "a tiered topic is compacted in the bucket, so it cannot have `remote.log.copy.disable=true`"
+            "a tiered topic is compacted in the bucket, so it cannot have \
+             `remote.log.copy.disable=true`"
                 .to_owned(),
         );
     }
 
     let total = Retention::configured(topic);
     let local = Retention::local(topic);
-    let text = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
-    for (unit, total, local, lag) in [
-        (
-            "bytes",
-            total.bytes,
-            local.bytes,
-            topic.remote_copy_lag_bytes,
-        ),
-        ("ms", total.ms, local.ms, topic.remote_copy_lag_ms),
-    ] {
+    let by_size = Limits {
+        unit: "bytes",
+        total: total.bytes,
+        local: local.bytes,
+        lag: topic.remote_copy_lag_bytes,
+    };
+    let by_age = Limits {
+        unit: "ms",
+        total: total.ms,
+        local: local.ms,
+        lag: topic.remote_copy_lag_ms,
+    };
+
+    by_size.check(topic)?;
+    by_age.check(topic)
+}
+
+/// The total retention, the local retention and the upload lag of a topic, in one unit.
+struct Limits {
+    /// The last word in the names of the three settings.
+    unit: &'static str,
+    total: Option<u64>,
+    local: Option<u64>,
+    lag: i64,
+}
+
+impl Limits {
+    fn check(self, topic: &TopicConfig) -> Result<(), String> {
+        let Self {
+            unit,
+            total,
+            local,
+            lag,
+        } = self;
+        let text = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
         let of_total = format!("`retention.{unit}={}`", text(total));
         let of_local = format!("`local.retention.{unit}={}`", text(local));
+
         if local.unwrap_or(u64::MAX) > total.unwrap_or(u64::MAX) {
             return Err(format!(
                 "{of_local} keeps more than {of_total}; lower it, or set it to -2"
@@ -192,7 +245,8 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
 
         if topic.remote_log_copy_disable && local != total {
             return Err(format!(
-                "with `remote.log.copy.disable=true`, {of_local} must equal {of_total}; set it to -2"
+                "with `remote.log.copy.disable=true`, {of_local} must equal {of_total}; set it \
+                 to -2"
             ));
         }
 
@@ -201,6 +255,6 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
                 "`remote.copy.lag.{unit}={lag}` is more than {of_local}; lower it, or set it to -1"
             ));
         }
+        Ok(())
     }
-    Ok(())
 }

@@ -1,10 +1,11 @@
-//! Opens a store as a broker's settings say. Those for servers and logins have the names of Aiven's plug-in for Kafka.
+//! Opens a store as a broker's settings say. Those for servers and logins have the names of Aiven's
+//! plug-in for Kafka.
 use bucket::{Bucket, Connection, Store, aws, azure, google, process_environment};
 use config::Properties;
 use host::Host;
 
-/// The settings that name a store in place of a URL.
-const NAMES: [(&str, &str); 4] = [
+/// Each URL scheme, with the plug-in's setting for the name of such a store.
+const STORE_NAME_SETTINGS: [(&str, &str); 4] = [
     ("s3", "rsm.config.storage.s3.bucket.name"),
     ("gs", "rsm.config.storage.gcs.bucket.name"),
     ("az", "rsm.config.storage.azure.container.name"),
@@ -13,8 +14,8 @@ const NAMES: [(&str, &str); 4] = [
 
 /// Returns the URL of the remote tier, if the settings turn it on.
 pub fn remote_url(settings: &Properties) -> Option<String> {
-    let of_plugin = || {
-        let (scheme, name) = NAMES
+    let plugin_url = || {
+        let (scheme, name) = STORE_NAME_SETTINGS
             .iter()
             .find_map(|(scheme, key)| Some((scheme, value(settings, key)?)))?;
         Some(format!(
@@ -22,9 +23,11 @@ pub fn remote_url(settings: &Properties) -> Option<String> {
             value(settings, "rsm.config.key.prefix").unwrap_or_default()
         ))
     };
+
+    // Our own URL turns the tier on by itself. The plug-in's settings also need Kafka's switch.
     let url = value(settings, "mainstem.remote.url");
     match flag(settings, "remote.log.storage.system.enable") {
-        Some(true) => url.or_else(of_plugin),
+        Some(true) => url.or_else(plugin_url),
         Some(false) => None,
         None => url,
     }
@@ -65,7 +68,7 @@ pub fn open_store(url: &str, settings: &Properties, host: &Host) -> Result<Store
 }
 
 fn open_s3(name: &str, settings: &Properties) -> Result<Bucket, String> {
-    let or_variables = |key, variables: [&str; 2]| {
+    let setting_or_environment = |key, variables: [&str; 2]| {
         value(settings, key).or_else(|| variables.into_iter().find_map(process_environment))
     };
     let keys = [
@@ -81,18 +84,20 @@ fn open_s3(name: &str, settings: &Properties) -> Result<Bucket, String> {
         ));
     }
 
+    let endpoint = setting_or_environment(
+        "rsm.config.storage.s3.endpoint.url",
+        ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"],
+    );
+    let region = setting_or_environment(
+        "rsm.config.storage.s3.region",
+        ["AWS_REGION", "AWS_DEFAULT_REGION"],
+    );
+    let uses_path_style = flag(settings, "rsm.config.storage.s3.path.style.access.enabled");
+
     let config = aws::Config {
-        connection: connection(or_variables(
-            "rsm.config.storage.s3.endpoint.url",
-            ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"],
-        ))?,
-        region: or_variables(
-            "rsm.config.storage.s3.region",
-            ["AWS_REGION", "AWS_DEFAULT_REGION"],
-        )
-        .unwrap_or_else(|| "us-east-1".to_owned()),
-        has_bucket_in_host: flag(settings, "rsm.config.storage.s3.path.style.access.enabled")
-            == Some(false),
+        connection: connection(endpoint)?,
+        region: region.unwrap_or_else(|| "us-east-1".to_owned()),
+        has_bucket_in_host: uses_path_style == Some(false),
         keys: [id, secret, None],
         ..aws::Config::default()
     };
@@ -102,37 +107,37 @@ fn open_s3(name: &str, settings: &Properties) -> Result<Bucket, String> {
 }
 
 fn open_google(name: &str, settings: &Properties) -> Result<Bucket, String> {
-    let given = value(settings, "rsm.config.storage.gcs.credentials.json")
-        .map(|json| google::Credentials::parse(&json));
-    let in_file = || {
-        value(settings, "rsm.config.storage.gcs.credentials.path")
-            .map(|path| google::Credentials::read(&path))
-    };
     let connection = connection(value(settings, "rsm.config.storage.gcs.endpoint.url"))?;
-    let open = |credentials| {
-        google::Config {
-            connection,
-            credentials,
-        }
-        .open(name, &process_environment)
+
+    let json = value(settings, "rsm.config.storage.gcs.credentials.json");
+    let path = value(settings, "rsm.config.storage.gcs.credentials.path");
+    let credentials = match json {
+        Some(json) => Some(google::Credentials::parse(&json)),
+        None => path.map(|path| google::Credentials::read(&path)),
     };
-    given
-        .or_else(in_file)
-        .transpose()
-        .and_then(open)
+
+    let config = google::Config {
+        connection,
+        credentials: credentials.transpose().map_err(|error| error.to_string())?,
+    };
+    config
+        .open(name, &process_environment)
         .map_err(|error| error.to_string())
 }
 
 fn open_azure(name: &str, settings: &Properties) -> Result<Bucket, String> {
-    let parts = value(settings, "rsm.config.storage.azure.connection.string").unwrap_or_default();
+    let connection_string =
+        value(settings, "rsm.config.storage.azure.connection.string").unwrap_or_default();
     let part = |name: &str| {
-        parts
+        connection_string
             .split(';')
             .find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
             .map(str::to_owned)
     };
-    let or_part = |key, name| value(settings, key).or_else(|| part(name));
-    let account = or_part("rsm.config.storage.azure.account.name", "AccountName");
+
+    // A setting of its own overrides the same part of the connection string.
+    let setting_or_part = |key, name| value(settings, key).or_else(|| part(name));
+    let account = setting_or_part("rsm.config.storage.azure.account.name", "AccountName");
     let by_suffix = || {
         Some(format!(
             "https://{}.blob.{}",
@@ -141,20 +146,18 @@ fn open_azure(name: &str, settings: &Properties) -> Result<Bucket, String> {
         ))
     };
 
+    let endpoint = setting_or_part("rsm.config.storage.azure.endpoint.url", "BlobEndpoint");
+    let key = setting_or_part("rsm.config.storage.azure.account.key", "AccountKey");
+    let sas_token = setting_or_part(
+        "rsm.config.storage.azure.sas.token",
+        "SharedAccessSignature",
+    );
+
     let config = azure::Config {
-        connection: connection(
-            or_part("rsm.config.storage.azure.endpoint.url", "BlobEndpoint").or_else(by_suffix),
-        )?,
+        connection: connection(endpoint.or_else(by_suffix))?,
         account,
-        key: or_part("rsm.config.storage.azure.account.key", "AccountKey")
-            .as_deref()
-            .map(Into::into),
-        sas_token: or_part(
-            "rsm.config.storage.azure.sas.token",
-            "SharedAccessSignature",
-        )
-        .as_deref()
-        .map(Into::into),
+        key: key.as_deref().map(Into::into),
+        sas_token: sas_token.as_deref().map(Into::into),
     };
     config
         .open(name, &process_environment)
@@ -162,23 +165,22 @@ fn open_azure(name: &str, settings: &Properties) -> Result<Bucket, String> {
 }
 
 fn connection(endpoint: Option<String>) -> Result<Connection, String> {
-    let is_valid = |url: &String| {
-        ["http://", "https://"]
-            .iter()
-            .any(|scheme| url.starts_with(scheme))
-            && !url.contains([' ', '@'])
-    };
-    match endpoint.as_ref().is_none_or(is_valid) {
-        true => Ok(Connection {
-            endpoint,
-            proxy: None,
-        }),
-        false => {
-            Err("the endpoint must be a URL such as https://HOST:PORT, without a user".to_owned())
+    if let Some(url) = &endpoint {
+        let is_http = url.starts_with("http://") || url.starts_with("https://");
+        if !is_http || url.contains([' ', '@']) {
+            return Err(
+                "the endpoint must be a URL such as https://HOST:PORT, without a user".to_owned(),
+            );
         }
     }
+
+    Ok(Connection {
+        endpoint,
+        proxy: None,
+    })
 }
 
+/// Returns a setting without surrounding spaces. An empty one counts as unset.
 fn value(settings: &Properties, key: &str) -> Option<String> {
     settings
         .get(key)

@@ -1,4 +1,5 @@
-//! Deletes the objects that a committed manifest lacks: those that retention or compaction has dropped, and those of failed uploads.
+//! Deletes the objects that a committed manifest lacks: those that retention or compaction has
+//! dropped, and those of failed uploads.
 use crate::{Archive, Error, Manifest, Pending, Walk, archive::COPY, catalog::name};
 use base::Offset;
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
@@ -16,12 +17,14 @@ pub enum SweepScope {
 }
 
 impl Archive {
-    /// Deletes garbage, and returns the number of objects. The manifest must have been committed, but need not be the latest.
+    /// Deletes garbage, and returns the number of objects. The manifest must have been committed,
+    /// but need not be the latest.
     pub fn sweep<'a>(&'a self, manifest: &'a Manifest, scope: SweepScope) -> Pending<'a, u64> {
         self.sweep_except(manifest, scope, None)
     }
 
-    /// A restore brings objects back, so the `latest` manifest can have what an earlier one lacks.
+    /// Deletes the garbage of `manifest`, except for the objects that `latest` uses. A restore can
+    /// bring back objects that an earlier manifest had dropped.
     fn sweep_except<'a>(
         &'a self,
         manifest: &'a Manifest,
@@ -29,10 +32,9 @@ impl Archive {
         latest: Option<&'a Manifest>,
     ) -> Pending<'a, u64> {
         Box::pin(async move {
-            let last = if scope == SweepScope::All {
-                Offset::MAX
-            } else {
-                manifest.start
+            let last_start = match scope {
+                SweepScope::All => Offset::MAX,
+                SweepScope::Expired => manifest.start,
             };
             let folder = format!("{}/objects", self.folder);
             let mut token = None;
@@ -43,31 +45,16 @@ impl Archive {
                 let mut objects: Vec<_> = page
                     .objects
                     .iter()
-                    .filter_map(|object| parse(&object.path))
+                    .filter_map(|object| ListedObject::parse(&object.path))
                     .collect();
-                token = page
-                    .next
-                    .filter(|_| objects.last().is_none_or(|(start, ..)| *start <= last));
 
-                // In a hole, it may be the manifest that lacks something.
-                objects.retain(|(start, number, _)| {
-                    *start <= last
-                        && *number < manifest.number
-                        && !manifest.holes.iter().any(|hole| hole.contains(start))
-                });
+                // Keys sort by offset, so the listing can stop at the end of the scope.
+                let is_within_scope = objects.last().is_none_or(|last| last.start <= last_start);
+                token = page.next.filter(|_| is_within_scope);
 
-                if let Some((first, last)) = objects.first().zip(objects.last()) {
-                    let mut live = self.live_keys(manifest, first.0..=last.0).await?;
-                    if let Some(latest) = latest {
-                        live.extend(self.live_keys(latest, first.0..=last.0).await?);
-                    }
-                    for &(_, _, key) in &objects {
-                        if !live.contains(key.trim_end_matches(COPY)) {
-                            self.store.delete(key).await?;
-                            deleted += 1;
-                        }
-                    }
-                }
+                objects
+                    .retain(|object| object.start <= last_start && object.may_be_garbage(manifest));
+                deleted += self.delete_unused(&objects, manifest, latest).await?;
 
                 if token.is_none() {
                     return Ok(deleted);
@@ -76,6 +63,35 @@ impl Archive {
         })
     }
 
+    /// Deletes those of the sorted `candidates` that neither manifest uses, and returns their
+    /// number.
+    async fn delete_unused(
+        &self,
+        candidates: &[ListedObject<'_>],
+        manifest: &Manifest,
+        latest: Option<&Manifest>,
+    ) -> Result<u64, Error> {
+        let Some((first, last)) = candidates.first().zip(candidates.last()) else {
+            return Ok(0);
+        };
+
+        let mut live = self.live_keys(manifest, first.start..=last.start).await?;
+        if let Some(latest) = latest {
+            live.extend(self.live_keys(latest, first.start..=last.start).await?);
+        }
+
+        let mut deleted = 0;
+        for object in candidates {
+            if !live.contains(object.key.trim_end_matches(COPY)) {
+                self.store.delete(object.key).await?;
+                deleted += 1;
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Returns the keys of the objects and pages that a manifest uses at these offsets, including
+    /// those that are set aside.
     async fn live_keys(
         &self,
         manifest: &Manifest,
@@ -100,20 +116,13 @@ impl Archive {
         scope: SweepScope,
         now_ms: i64,
     ) -> Pending<'a, ()> {
-        let suffix = if scope == SweepScope::All {
-            ""
-        } else {
-            EXPIRED
+        let suffix = match scope {
+            SweepScope::All => "",
+            SweepScope::Expired => EXPIRED,
         };
-        Box::pin(async move {
-            Ok(self
-                .store
-                .put(
-                    &format!("{}/{now_ms:020}{suffix}", self.sweeps()),
-                    manifest.encode(),
-                )
-                .await?)
-        })
+        let key = format!("{}/{now_ms:020}{suffix}", self.sweeps_folder());
+
+        Box::pin(async move { Ok(self.store.put(&key, manifest.encode()).await?) })
     }
 
     /// Carries out the sweeps that were postponed before a time. Returns the time of the next one.
@@ -123,7 +132,7 @@ impl Archive {
         before_ms: i64,
     ) -> Pending<'a, Option<i64>> {
         Box::pin(async move {
-            for object in self.store.list(&self.sweeps()).await? {
+            for object in self.store.list(&self.sweeps_folder()).await? {
                 let Ok(time_ms) = name(&object.path).trim_end_matches(EXPIRED).parse::<i64>()
                 else {
                     continue;
@@ -139,7 +148,8 @@ impl Archive {
                         SweepScope::All
                     };
                     match self.sweep_except(&manifest, scope, Some(latest)).await {
-                        // A sweep by a later manifest has taken its pages, and its garbage too.
+                        // If pages are missing, the sweep of a later manifest has deleted them,
+                        // together with this manifest's garbage.
                         Ok(_) | Err(Error::Damaged(_)) => {}
                         Err(error) => return Err(error),
                     }
@@ -150,17 +160,36 @@ impl Archive {
         })
     }
 
-    pub(crate) fn sweeps(&self) -> String {
+    pub(crate) fn sweeps_folder(&self) -> String {
         format!("{}/sweeps", self.folder)
     }
 }
 
-/// Returns the first offset and the manifest's number in a key, and the key.
-fn parse(key: &str) -> Option<(Offset, u64, &str)> {
-    let mut parts = name(key).split('-');
-    Some((
-        Offset(parts.next()?.parse().ok()?),
-        parts.next()?.parse().ok()?,
-        key,
-    ))
+/// An object or a page, with the fields of its key.
+struct ListedObject<'a> {
+    key: &'a str,
+    start: Offset,
+    /// The number of the manifest that was current when the object was written.
+    manifest_number: u64,
+}
+
+impl<'a> ListedObject<'a> {
+    fn parse(key: &'a str) -> Option<Self> {
+        let mut parts = name(key).split('-');
+        Some(Self {
+            key,
+            start: Offset(parts.next()?.parse().ok()?),
+            manifest_number: parts.next()?.parse().ok()?,
+        })
+    }
+
+    /// Whether it is safe to delete the object if this manifest does not use it.
+    fn may_be_garbage(&self, manifest: &Manifest) -> bool {
+        // A later commit can still add an object that was written after this manifest.
+        let is_older = self.manifest_number < manifest.number;
+        // An object in a hole may hold the very records that the manifest has lost.
+        let is_in_hole = manifest.holes.iter().any(|hole| hole.contains(&self.start));
+
+        is_older && !is_in_hole
+    }
 }
