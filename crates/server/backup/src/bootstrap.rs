@@ -1,7 +1,7 @@
 //! Pure: the first metadata of a restored cluster.
 //!
-//! It is the state after an orderly stop of all brokers: they are registered and fenced, no partition has a leader, and the first replicas
-//! of each can be elected.
+//! It is the state after an orderly stop of all brokers: they are registered and fenced, no
+//! partition has a leader, and the first replicas of each can be elected.
 use crate::RestoreOptions;
 use base::{BrokerEpoch, NodeId, ProducerId, TopicId};
 use metadata::{ConfigResourceType, DirectoryId, MetadataImage, Record, Restore, feature};
@@ -9,16 +9,19 @@ use protocol::metadata_records::{
     ConfigRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
 };
 
-/// More leader epochs and producer ids than the earlier cluster has used since the point. Clients may remember those.
+/// How far a restore advances leader epochs. The earlier cluster kept running after the point, and
+/// clients may remember its epochs, so the new ones must be higher.
 const LEADER_EPOCH_STEP: i32 = 100_000;
+/// How far a restore advances producer ids, so that none is given out twice.
 const PRODUCER_ID_STEP: i64 = 1_000_000_000;
 
-/// What decides the metadata, apart from the point.
+/// The inputs for the new metadata, apart from the point's own metadata.
 pub(crate) struct Bootstrap<'a> {
     pub options: &'a RestoreOptions,
     pub timeline: &'a str,
     pub plan: &'a str,
-    /// One more than the clusters that have adopted the timeline after the point's own. Each has taken a step.
+    /// How many steps leader epochs and producer ids advance: one for this restore, and one for
+    /// each cluster that has adopted the timeline since the point.
     pub steps: i32,
 }
 
@@ -32,7 +35,7 @@ pub(crate) fn first_epoch(image: &MetadataImage, id: NodeId) -> Option<BrokerEpo
 }
 
 impl Bootstrap<'_> {
-    /// Returns the records of the new cluster, and a sentence for each setting that it does not get.
+    /// Returns the records of the new cluster, and a warning for each setting that is left out.
     pub(crate) fn records(&self, old: &MetadataImage) -> (Vec<Record>, Vec<String>) {
         let mut records = Vec::new();
         let mut left_out = Vec::new();
@@ -43,10 +46,13 @@ impl Bootstrap<'_> {
                 Record::RegisterBroker(broker) => features.clone_from(&broker.features),
                 Record::RegisterController(_) | Record::ProducerIds(_) => {}
                 Record::FeatureLevel(level) if *level.name == *feature::KRAFT_VERSION => {}
-                Record::Config(setting) if names_brokers(&setting) => {
+                Record::Config(setting) if refers_to_brokers(&setting) => {
                     let key = &setting.name;
                     let resource = &setting.resource_name;
-                    left_out.push(format!("the setting {key} of `{resource}` is not restored, because it is about the earlier brokers"));
+                    left_out.push(format!(
+                        "the setting {key} of `{resource}` is not restored, because it is \
+                         about the earlier brokers"
+                    ));
                 }
                 Record::Partition(partition) => {
                     records.push(self.partition(old, &partition, placed).into());
@@ -57,91 +63,65 @@ impl Bootstrap<'_> {
         }
 
         for &broker_id in &self.options.brokers {
-            records.push(
-                RegisterBrokerRecord {
-                    broker_id,
-                    features: features.clone(),
-                    fenced: true,
-                    ..Default::default()
-                }
-                .into(),
-            );
+            let registration = RegisterBrokerRecord {
+                broker_id,
+                features: features.clone(),
+                fenced: true,
+                ..Default::default()
+            };
+            records.push(registration.into());
         }
 
         let next_producer_id = old
             .next_producer_id()
             .saturating_add(PRODUCER_ID_STEP * i64::from(self.steps));
-        records.push(
-            ProducerIdsRecord {
-                broker_id: -1,
-                broker_epoch: -1,
-                next_producer_id,
-            }
-            .into(),
-        );
+        let producer_ids = ProducerIdsRecord {
+            broker_id: -1,
+            broker_epoch: -1,
+            next_producer_id,
+        };
+        records.push(producer_ids.into());
 
-        let Self {
-            options,
-            timeline,
-            plan,
-            ..
-        } = *self;
-        records.extend(
-            Restore {
-                timeline,
-                name: &options.name,
-                plan,
-                first_producer_id: ProducerId(next_producer_id),
-            }
-            .to_records(),
-        );
+        let restore = Restore {
+            timeline: self.timeline,
+            name: &self.options.name,
+            plan: self.plan,
+            first_producer_id: ProducerId(next_producer_id),
+        };
+        records.extend(restore.to_records());
+
         (records, left_out)
     }
 
-    /// `placed` counts the partitions before this one.
+    /// Returns a partition without a leader, on the new brokers. `placed` counts the partitions
+    /// before this one.
     fn partition(
         &self,
         image: &MetadataImage,
         old: &PartitionRecord,
         placed: usize,
     ) -> PartitionRecord {
-        let RestoreOptions {
-            brokers,
-            replication_factor,
-            ..
-        } = self.options;
-        let mut replicas = old.replicas.clone();
-        replicas.retain(|id| !old.removing_replicas.contains(id));
+        let replicas = self.assign_replicas(image, old, placed);
+        let count = replicas.len();
 
-        let count = replication_factor
-            .unwrap_or(replicas.len())
-            .clamp(1, brokers.len());
-        let has_same_brokers = brokers.iter().all(|id| image.broker(NodeId(*id)).is_some())
-            && image.brokers().count() == brokers.len();
-        if !has_same_brokers
-            || count != replicas.len()
-            || replicas.iter().any(|id| !brokers.contains(id))
-        {
-            replicas = (placed..placed + count)
-                .map(|at| brokers[at % brokers.len()])
-                .collect();
-        }
-
-        // The leader commits as soon as this many are in sync. A further eligible replica could then lack records.
-        let minimum = image
+        // The leader commits as soon as this many are in sync. A further eligible replica could
+        // then lack records.
+        let min_in_sync = image
             .topic(TopicId(old.topic_id))
             .map_or(1, |topic| image.min_in_sync_replicas(&topic.name));
-        let has_eligible = image.feature_level(feature::ELIGIBLE_LEADER_REPLICAS_VERSION) > 0;
+        let tracks_eligible_leaders =
+            image.feature_level(feature::ELIGIBLE_LEADER_REPLICAS_VERSION) > 0;
+
         PartitionRecord {
             partition_id: old.partition_id,
             topic_id: old.topic_id,
-            isr: if has_eligible {
+            isr: if tracks_eligible_leaders {
                 Vec::new()
             } else {
                 replicas[..1].to_vec()
             },
-            eligible_leader_replicas: has_eligible
-                .then(|| replicas[..minimum.clamp(1, count)].to_vec()),
+            eligible_leader_replicas: tracks_eligible_leaders
+                .then(|| replicas[..min_in_sync.clamp(1, count)].to_vec()),
             directories: vec![DirectoryId::UNASSIGNED.0; count],
             replicas,
             leader: -1,
@@ -152,10 +132,41 @@ impl Bootstrap<'_> {
             ..Default::default()
         }
     }
+
+    /// Keeps the earlier assignment if the brokers and the replication factor are unchanged.
+    /// Otherwise assigns replicas round robin.
+    fn assign_replicas(
+        &self,
+        image: &MetadataImage,
+        old: &PartitionRecord,
+        placed: usize,
+    ) -> Vec<i32> {
+        let brokers = &self.options.brokers;
+
+        // A running reassignment counts as finished.
+        let mut replicas = old.replicas.clone();
+        replicas.retain(|id| !old.removing_replicas.contains(id));
+
+        let wanted = self.options.replication_factor.unwrap_or(replicas.len());
+        let count = wanted.clamp(1, brokers.len());
+        let has_same_brokers = brokers.iter().all(|id| image.broker(NodeId(*id)).is_some())
+            && image.brokers().count() == brokers.len();
+        if has_same_brokers
+            && count == replicas.len()
+            && replicas.iter().all(|id| brokers.contains(id))
+        {
+            return replicas;
+        }
+
+        (placed..placed + count)
+            .map(|index| brokers[index % brokers.len()])
+            .collect()
+    }
 }
 
-fn names_brokers(setting: &ConfigRecord) -> bool {
-    setting.resource_type == ConfigResourceType::Broker.to_wire()
-        && !setting.resource_name.is_empty()
-        || setting.name.ends_with(".replication.throttled.replicas")
+/// Whether a setting depends on the ids of the earlier brokers.
+fn refers_to_brokers(setting: &ConfigRecord) -> bool {
+    let is_for_one_broker = setting.resource_type == ConfigResourceType::Broker.to_wire()
+        && !setting.resource_name.is_empty();
+    is_for_one_broker || setting.name.ends_with(".replication.throttled.replicas")
 }

@@ -1,18 +1,21 @@
 //! Pure: the copy of a log in a restore point, and how much of it the next point keeps.
 //!
-//! Requests cost money, so the small tails of all logs of a broker share objects. Such a chunk is uploaded again later, as a part of a larger
-//! one. Otherwise a quiet log would gain a chunk with every point, and keep the deleted records of its neighbours in the bucket.
+//! Requests cost money, so the small tails of all logs of a broker share objects. Such a chunk is
+//! uploaded again later, as a part of a larger one. Otherwise a quiet log would gain a chunk with
+//! every point, and keep the deleted records of its neighbours in the bucket.
 use crate::ObjectId;
 use base::{Offset, TopicId};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Less than this goes into a shared object.
+/// Minimum size of a log's new batches for an object of their own. Less goes into a shared object.
 pub(crate) const MIN_OWN_BYTES: usize = 1 << 20;
+/// Number of shared chunks at the end of a copy from which some of them are merged.
 const MAX_SHARED_CHUNKS: usize = 16;
 
 /// A partition, by the id of its topic.
 pub(crate) type Key = (TopicId, i32);
+/// The copy of each partition that one broker has uploaded for a point.
 pub(crate) type Index = BTreeMap<Key, LogCopy>;
 
 /// Whole batches of one log, in a range of an object.
@@ -22,7 +25,8 @@ pub(crate) struct Chunk {
     pub position: u32,
     pub size: u32,
     pub crc: u32,
-    /// Tells whether a log still has the last batch. The header has its offset, its leader epoch and the checksum of its records.
+    /// Tells whether a log still has the last batch. The header has its offset, its leader epoch
+    /// and the checksum of its records.
     pub last_header_crc: u32,
     /// The offset after the last batch.
     pub end: Offset,
@@ -30,14 +34,17 @@ pub(crate) struct Chunk {
     pub shared_ms: Option<i64>,
 }
 
+/// Where a restore point has the records of one partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogCopy {
     /// The log start offset.
     pub start: Offset,
     /// The chunks have all records from here on. Earlier ones are in tiered storage.
     pub from: Offset,
+    /// The offset up to which the log is copied.
     pub end: Offset,
-    /// Stands for a process and its leader epoch, during which the log cannot diverge from the copy.
+    /// Identifies the process and the leader epoch that wrote the copy. While both stay the same,
+    /// the log cannot diverge from the copy.
     pub writer: i64,
     /// The manifest of tiered storage. Empty if there is none.
     pub tiered: Bytes,
@@ -46,7 +53,7 @@ pub(crate) struct LogCopy {
 
 impl LogCopy {
     pub(crate) fn bytes(&self) -> u64 {
-        total(&self.chunks)
+        total_bytes(&self.chunks)
     }
 
     /// Keeps the first `count` chunks.
@@ -62,12 +69,14 @@ impl LogCopy {
         }
     }
 
-    /// Keeps what is of use for a log with the offsets `from..end`.
+    /// Drops the chunks that a log with the offsets `from..end` cannot reuse.
     pub(crate) fn fit(&mut self, from: Offset, end: Offset, is_compacted: bool) {
         // Compaction may have removed records because of later ones that this log does not have.
-        if from < self.from || is_compacted && end < self.end {
+        let may_lack_records = is_compacted && end < self.end;
+        if from < self.from || may_lack_records {
             self.chunks.clear();
         }
+
         self.from = from;
         self.chunks
             .retain(|chunk| from < chunk.end && chunk.end <= end);
@@ -76,7 +85,8 @@ impl LogCopy {
         }
     }
 
-    /// Returns the first chunk that is uploaded again together with `new_bytes`, if any.
+    /// Returns the index from which the shared chunks at the end are uploaded again, together with
+    /// `new_bytes` of new batches. Returns `None` if all stay as they are.
     pub(crate) fn first_to_merge(&self, new_bytes: usize, expired_before_ms: i64) -> Option<usize> {
         let first = self
             .chunks
@@ -84,9 +94,10 @@ impl LogCopy {
             .rposition(|chunk| chunk.shared_ms.is_none())
             .map_or(0, |last| last + 1);
         let shared = &self.chunks[first..];
-        if shared.first()?.shared_ms < Some(expired_before_ms)
-            || total(shared) + new_bytes as u64 >= MIN_OWN_BYTES as u64
-        {
+
+        let is_expired = shared.first()?.shared_ms < Some(expired_before_ms);
+        let fills_own_object = total_bytes(shared) + new_bytes as u64 >= MIN_OWN_BYTES as u64;
+        if is_expired || fills_own_object {
             return Some(first);
         }
 
@@ -95,12 +106,13 @@ impl LogCopy {
         }
 
         // A chunk waits until the later ones are as large, so each upload doubles it.
-        let is_outgrown =
-            |at: &usize| u64::from(shared[*at].size) <= total(&shared[at + 1..]) + new_bytes as u64;
+        let is_outgrown = |index: &usize| {
+            u64::from(shared[*index].size) <= total_bytes(&shared[index + 1..]) + new_bytes as u64
+        };
         Some(first + (0..shared.len()).find(is_outgrown).unwrap_or(0))
     }
 }
 
-fn total(chunks: &[Chunk]) -> u64 {
+fn total_bytes(chunks: &[Chunk]) -> u64 {
     chunks.iter().map(|chunk| u64::from(chunk.size)).sum()
 }

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::task::JoinHandle;
 
+/// Maximum number of downloads that have started and are not taken yet.
 const MAX_REQUESTS: usize = 32;
+/// No further download starts while those add up to this size.
 const MAX_BYTES: u64 = 64 << 20;
 
 pub(crate) struct Downloads {
@@ -26,6 +28,14 @@ impl Downloads {
 
     /// Returns the batches of `chunk`, which must be the next one.
     pub(crate) async fn take(&mut self, chunk: &Chunk) -> Result<Bytes, Error> {
+        self.read_ahead();
+
+        self.running_bytes -= u64::from(chunk.size);
+        let download = self.running.pop_front().expect("each chunk is taken once");
+        download.await?
+    }
+
+    fn read_ahead(&mut self) {
         while self.running.len() < MAX_REQUESTS
             && self.running_bytes < MAX_BYTES
             && let Some(later) = self.waiting.next()
@@ -35,10 +45,5 @@ impl Downloads {
             self.running
                 .push_back(tokio::spawn(async move { repository.chunk(&later).await }));
         }
-        self.running_bytes -= u64::from(chunk.size);
-        self.running
-            .pop_front()
-            .expect("each chunk is taken once")
-            .await?
     }
 }

@@ -1,7 +1,8 @@
 //! Why a backup or a restore fails.
 use std::{io, path::PathBuf};
 
-/// Why a backup or a restore fails. The messages include their causes, because they travel between brokers as text.
+/// Why a backup or a restore fails. The messages include their causes, because they travel between
+/// brokers as text.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

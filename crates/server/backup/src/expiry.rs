@@ -1,4 +1,4 @@
-//! Deletes old restore points, and the objects that no point names.
+//! Deletes old restore points, and the objects that no point refers to.
 use crate::{
     Error, ObjectId, Point, Repository,
     repository::{DAMAGED, DATA},
@@ -9,8 +9,10 @@ use std::collections::BTreeSet;
 const PARALLEL_DELETES: usize = 16;
 
 impl Repository {
-    /// Keeps what a restore to any time from `since_ms` on needs, and deletes the rest. Marks the objects that `newest` names and somebody
-    /// else has deleted.
+    /// Deletes the points and objects that no restore to a time from `since_ms` on needs.
+    ///
+    /// Objects of `newest` that are missing from the bucket are marked as damaged, so that the next
+    /// point uploads their records again.
     pub async fn expire(&self, newest: &Point, since_ms: i64) -> Result<(), Error> {
         let numbers = self.numbers().await?;
         let present = self.objects(DATA).await?;
@@ -19,18 +21,8 @@ impl Repository {
             self.mark_damaged(*id).await?;
         }
 
-        let mut oldest = None;
-        for &number in &numbers {
-            let Some(point) = Error::unless_damaged(self.point(number).await)? else {
-                continue;
-            };
-            if point.time_ms > since_ms || number > newest.number {
-                break;
-            }
-            oldest = Some(point);
-        }
-
-        // While the newest point is not whole, an old one may be the last that is.
+        // While the newest point lacks objects, an old one may be the last that is complete.
+        let oldest = self.oldest_to_keep(&numbers, newest, since_ms).await?;
         let Some(oldest) = oldest.filter(|_| needed.is_subset(&present)) else {
             return Ok(());
         };
@@ -38,6 +30,7 @@ impl Repository {
             return Ok(());
         };
 
+        // Points go first, so that an interruption leaves no point without its objects.
         let keys = numbers
             .iter()
             .filter(|number| **number < oldest.number)
@@ -56,6 +49,28 @@ impl Repository {
         Ok(())
     }
 
+    /// Returns the point that a restore to `since_ms` would use: the last intact one up to that
+    /// time.
+    async fn oldest_to_keep(
+        &self,
+        numbers: &[u64],
+        newest: &Point,
+        since_ms: i64,
+    ) -> Result<Option<Point>, Error> {
+        let mut oldest = None;
+        for &number in numbers {
+            let Some(point) = Error::unless_damaged(self.point(number).await)? else {
+                continue;
+            };
+            if point.time_ms > since_ms || number > newest.number {
+                break;
+            }
+            oldest = Some(point);
+        }
+        Ok(oldest)
+    }
+
+    /// Returns all objects that a point refers to: its chunks, its indexes and its metadata.
     async fn objects_of(&self, point: &Point) -> Result<BTreeSet<ObjectId>, Error> {
         let logs = self.logs(point).await?;
         let chunks = logs
@@ -69,9 +84,9 @@ impl Repository {
     }
 
     async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {
-        for some in keys.chunks(PARALLEL_DELETES) {
+        for batch in keys.chunks(PARALLEL_DELETES) {
             let mut requests = Vec::new();
-            for key in some {
+            for key in batch {
                 let store = self.store.clone();
                 let key = key.clone();
                 requests.push(tokio::spawn(async move { store.delete(&key).await }));

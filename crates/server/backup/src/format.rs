@@ -1,6 +1,7 @@
 //! Pure: the bytes of points, indexes and metadata.
 //!
-//! Each object is a version, its fields in the primitive encoding of Kafka's protocol, and a CRC-32C of both.
+//! Each object is a version, its fields in the primitive encoding of Kafka's protocol, and a
+//! CRC-32C of both.
 use crate::copy::{Chunk, Index, LogCopy};
 use base::{Offset, TopicId};
 use bytes::Bytes;
@@ -11,8 +12,12 @@ use uuid::Uuid;
 use wire::{DecodeError, Reader, Sink};
 
 pub(crate) const VERSION: i16 = 0;
-/// Maximum number of ids by which a point knows its cluster.
+/// Maximum number of ids that a point keeps to recognise its cluster.
 const MAX_LINEAGE: usize = 64;
+/// Lengths are varints, as in the flexible versions of Kafka's protocol.
+const COMPACT: bool = true;
+/// The encoded upload time of a chunk that has an object of its own.
+const NOT_SHARED: i64 = -1;
 
 /// The name of an object with data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,14 +73,16 @@ pub struct Point {
     pub bytes: u64,
     /// See [`lineage`].
     pub(crate) lineage: Vec<Uuid>,
-    /// See [`crate::retention`].
+    /// The topic defaults from the broker's file that decide what is deleted. See
+    /// [`crate::retention`].
     pub(crate) defaults: Vec<(String, String)>,
     pub(crate) metadata: ObjectId,
-    /// By broker.
+    /// The id of each broker, with the object that holds its [`Index`].
     pub(crate) indexes: Vec<(i32, ObjectId)>,
 }
 
-/// Returns random ids that a cluster keeps for long. One that was formatted anew with the same cluster id has none of them.
+/// Returns random ids that a cluster keeps for long. One that was formatted anew with the same
+/// cluster id has none of them.
 fn lineage(image: &MetadataImage) -> impl Iterator<Item = Uuid> {
     let topics = image
         .topics_from("__")
@@ -116,13 +123,14 @@ impl Point {
         }
     }
 
-    /// Whether a cluster with this metadata goes on from the one that made the point, or has adopted its timeline.
+    /// Whether a cluster with this metadata goes on from the one that made the point, or has
+    /// adopted its timeline.
     pub(crate) fn is_continued_by(&self, image: &MetadataImage) -> bool {
         image.restore().is_some() || lineage(image).any(|id| self.lineage.contains(&id))
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = begin();
+        let mut out = start_object();
         self.metadata.write(&mut out);
         out.put_i64(self.time_ms);
         put_field(&mut out, self.cluster_id.as_bytes());
@@ -153,19 +161,19 @@ impl Point {
             number: metadata.point,
             metadata,
             time_ms: reader.read_i64()?,
-            cluster_id: reader.read_string(true)?.to_string(),
-            owner: reader.read_string(true)?.to_string(),
+            cluster_id: reader.read_string(COMPACT)?.to_string(),
+            owner: reader.read_string(COMPACT)?.to_string(),
             topics: reader.read_i64()?.cast_unsigned(),
             partitions: reader.read_i64()?.cast_unsigned(),
             bytes: reader.read_i64()?.cast_unsigned(),
-            lineage: reader.read_array(true, Reader::read_uuid)?,
-            defaults: reader.read_array(true, |reader| {
+            lineage: reader.read_array(COMPACT, Reader::read_uuid)?,
+            defaults: reader.read_array(COMPACT, |reader| {
                 Ok((
-                    reader.read_string(true)?.to_string(),
-                    reader.read_string(true)?.to_string(),
+                    reader.read_string(COMPACT)?.to_string(),
+                    reader.read_string(COMPACT)?.to_string(),
                 ))
             })?,
-            indexes: reader.read_array(true, |reader| {
+            indexes: reader.read_array(COMPACT, |reader| {
                 Ok((reader.read_i32()?, ObjectId::read(reader)?))
             })?,
         })
@@ -173,7 +181,7 @@ impl Point {
 }
 
 pub(crate) fn encode_index(index: &Index) -> Bytes {
-    let mut out = begin();
+    let mut out = start_object();
     for ((topic, partition), copy) in index {
         out.put_uuid(topic.0);
         out.put_i32(*partition);
@@ -188,7 +196,7 @@ pub(crate) fn encode_index(index: &Index) -> Bytes {
                 out.put_u32(number);
             }
             out.put_i64(chunk.end.0);
-            out.put_i64(chunk.shared_ms.unwrap_or(-1));
+            out.put_i64(chunk.shared_ms.unwrap_or(NOT_SHARED));
         }
     }
     seal(out)
@@ -203,8 +211,8 @@ pub(crate) fn decode_index(reader: &mut Reader) -> Result<Index, DecodeError> {
             from: Offset(reader.read_i64()?),
             end: Offset(reader.read_i64()?),
             writer: reader.read_i64()?,
-            tiered: reader.read_bytes(true)?,
-            chunks: reader.read_array(true, decode_chunk)?,
+            tiered: reader.read_bytes(COMPACT)?,
+            chunks: reader.read_array(COMPACT, decode_chunk)?,
         };
         index.insert(key, copy);
     }
@@ -224,12 +232,11 @@ fn decode_chunk(reader: &mut Reader) -> Result<Chunk, DecodeError> {
 }
 
 pub(crate) fn encode_metadata(image: &MetadataImage) -> Bytes {
-    let mut out = begin();
+    let mut out = start_object();
     for record in image.to_records() {
-        put_field(
-            &mut out,
-            &metadata::record::encode(&record).expect("the metadata log has held the record"),
-        );
+        let encoded =
+            metadata::record::encode(&record).expect("the metadata log has held the record");
+        put_field(&mut out, &encoded);
     }
     seal(out)
 }
@@ -237,7 +244,7 @@ pub(crate) fn encode_metadata(image: &MetadataImage) -> Bytes {
 pub(crate) fn decode_metadata(reader: &mut Reader) -> Result<Vec<Record>, DecodeError> {
     let mut records = Vec::new();
     while !reader.is_empty() {
-        records.push(metadata::record::decode(reader.read_bytes(true)?)?);
+        records.push(metadata::record::decode(reader.read_bytes(COMPACT)?)?);
     }
     Ok(records)
 }
@@ -249,12 +256,12 @@ pub(crate) fn unseal(object: &Bytes) -> Option<(i16, Reader)> {
     Some((reader.read_i16().ok()?, reader))
 }
 
-fn begin() -> Vec<u8> {
+fn start_object() -> Vec<u8> {
     VERSION.to_be_bytes().to_vec()
 }
 
 fn put_len(out: &mut Vec<u8>, length: usize) {
-    out.put_array_len(length, true)
+    out.put_array_len(length, COMPACT)
         .expect("no field has two billion elements");
 }
 

@@ -1,19 +1,22 @@
 //! Restore points of a running cluster in a bucket, and the restore from one.
 //!
-//! A restore point is the metadata and every log up to its high watermark, all of one moment. So a restore is a recovery from a crash. The
-//! broker finds that moment; this crate copies the logs, lets old points expire, and formats new nodes.
+//! A restore point is the metadata and every log up to its high watermark, all of one moment. So a
+//! restore is a recovery from a crash. The broker finds that moment; this crate copies the logs,
+//! lets old points expire, and formats new nodes.
 //!
 //! ```text
 //! backup/cluster                         the id of the cluster
-//! backup/points/TIMELINE/NUMBER          a point; it names the metadata, and the index of each broker
-//! backup/data/TIMELINE/NUMBER-RANDOM     metadata, an index, or record batches, first written for that point
+//! backup/points/TIMELINE/NUMBER          a point: the ids of its metadata and indexes
+//! backup/data/TIMELINE/NUMBER-RANDOM     metadata, a broker's index, or record batches
 //! backup/damaged/TIMELINE/NUMBER-RANDOM  marks an object that later points must not use
 //! backup/owners/TIMELINE/NUMBER-NAME     the restored clusters that have adopted the timeline
 //! ```
 //!
 //! Invariants:
-//! - No object is changed, and no name is used twice. A point is written after everything that it names.
-//! - A point names only its own objects and those of the point before it. So what the oldest point does not name, and is not newer, is garbage.
+//! - No object is changed, and no name is used twice. A point is written after everything that it
+//!   refers to.
+//! - A point refers only to its own objects and those of the point before it. So an object is
+//!   garbage if it is not newer than the oldest point, and that point does not refer to it.
 //! - Every byte that a restore reads has a checksum.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -25,6 +28,7 @@ mod error;
 mod expiry;
 mod format;
 mod marker;
+mod ownership;
 mod repository;
 mod restore;
 mod retention;

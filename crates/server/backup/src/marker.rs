@@ -1,4 +1,5 @@
-//! The file in which a log directory says how it was restored. It keeps a node from serving half a restore, or another point than its cluster.
+//! The file in which a log directory says how it was restored. It keeps a node from serving half a
+//! restore, or another point than its cluster.
 use crate::bootstrap::first_epoch;
 use base::BrokerEpoch;
 use config::ServerConfig;
@@ -10,13 +11,25 @@ use std::{
 };
 
 pub(crate) const FILE: &str = "mainstem-restore";
-/// The file has this at first, and then the plan.
+/// The content of the file while a restore runs. The finished restore replaces it with its plan,
+/// which is the options of `mainstem restore`.
 pub(crate) const UNFINISHED: &str = "unfinished";
 
+/// Returns the log directories, and the metadata directory if it is a separate one.
 pub(crate) fn folders(config: &ServerConfig) -> Vec<PathBuf> {
     let mut folders = config.log_dirs();
-    folders.extend(Some(config.metadata_log_dir()).filter(|apart| !folders.contains(apart)));
+    let metadata_folder = config.metadata_log_dir();
+    if !folders.contains(&metadata_folder) {
+        folders.push(metadata_folder);
+    }
     folders
+}
+
+/// Whether the restore of any of the node's directories was interrupted.
+pub(crate) fn is_unfinished(fs: &dyn FileSystem, config: &ServerConfig) -> bool {
+    folders(config)
+        .iter()
+        .any(|folder| read(fs, folder).as_deref() == Some(UNFINISHED))
 }
 
 pub(crate) fn read(fs: &dyn FileSystem, folder: &Path) -> Option<String> {
@@ -32,13 +45,10 @@ pub(crate) fn write(fs: &dyn FileSystem, folder: &Path, text: &str) -> io::Resul
 
 /// Refuses log directories whose restore was interrupted. The error says why, and what to do.
 pub fn check_finished(fs: &dyn FileSystem, config: &ServerConfig) -> Result<(), String> {
-    match folders(config)
-        .iter()
-        .any(|folder| read(fs, folder).as_deref() == Some(UNFINISHED))
-    {
-        true => Err("its restore has not finished; run `mainstem restore` again".to_owned()),
-        false => Ok(()),
+    if is_unfinished(fs, config) {
+        return Err("its restore has not finished; run `mainstem restore` again".to_owned());
     }
+    Ok(())
 }
 
 /// Refuses log directories that were not restored like their cluster.
@@ -48,7 +58,10 @@ pub fn check_plan(
     image: &MetadataImage,
 ) -> Result<(), String> {
     let id = config.node.node_id;
-    let is_awaited = || {
+
+    // Restored partitions have no leader until a replica registers. An empty broker must not become
+    // that leader.
+    let has_waiting_partitions = || {
         let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
         first_epoch(image, id).is_some()
             && partitions
@@ -58,20 +71,24 @@ pub fn check_plan(
 
     match (own, image.restore().map(|restore| restore.plan)) {
         (Some(own), Some(plan)) if own != plan => Err(format!(
-            "it was restored with `{own}`, and the cluster with `{plan}`; empty it, and run `mainstem restore` with the options of the cluster"
+            "it was restored with `{own}`, and the cluster with `{plan}`; empty it, and run \
+             `mainstem restore` with the options of the cluster"
         )),
         // Without features, the first metadata has not arrived.
         (Some(own), None) if image.features().next().is_some() => Err(format!(
-            "it was restored with `{own}`, and the controllers were not; check their addresses, and run `mainstem restore` on every node of the new cluster"
+            "it was restored with `{own}`, and the controllers were not; check their addresses, \
+             and run `mainstem restore` on every node of the new cluster"
         )),
-        (None, Some(plan)) if is_awaited() => Err(format!(
-            "the cluster expects restored partitions there; empty it, and run `mainstem restore` with `{plan}`"
+        (None, Some(plan)) if has_waiting_partitions() => Err(format!(
+            "the cluster expects restored partitions there; empty it, and run `mainstem restore` \
+             with `{plan}`"
         )),
         _ => Ok(()),
     }
 }
 
-/// Returns the epoch of which a restored broker has every record, until it has registered for the first time.
+/// Returns the broker epoch up to which a restored broker has every record, as after a clean
+/// shutdown. Returns `None` once the broker has registered.
 pub fn restored_epoch(
     fs: &dyn FileSystem,
     config: &ServerConfig,

@@ -1,4 +1,5 @@
-//! The restore points of one timeline in a bucket: the keys of its objects, and reads that check them.
+//! The restore points of one timeline in a bucket: the keys of its objects, and reads that check
+//! them.
 use crate::{
     Error, ObjectId, Point,
     copy::{Chunk, Index, LogCopy},
@@ -17,11 +18,10 @@ use std::{
 };
 use wire::{DecodeError, Reader};
 
-const CLUSTER: &str = "backup/cluster";
+/// The folders below `backup/`. The crate's documentation says what each holds.
 pub(crate) const POINTS: &str = "points";
 pub(crate) const DATA: &str = "data";
 pub(crate) const DAMAGED: &str = "damaged";
-const OWNERS: &str = "owners";
 const PARALLEL_READS: usize = 32;
 const MISSING: &str = "is missing";
 const MISMATCH: &str = "does not match its checksum";
@@ -37,14 +37,15 @@ pub struct Repository {
 pub fn check_name(name: &str) -> Result<String, String> {
     let is_allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
-    match (1..=64).contains(&name.len()) && name.bytes().all(is_allowed) {
-        true => Ok(name.to_owned()),
-        false => Err("expected up to 64 lower-case letters, digits, `-` and `_`".to_owned()),
+
+    if !(1..=64).contains(&name.len()) || !name.bytes().all(is_allowed) {
+        return Err("expected up to 64 lower-case letters, digits, `-` and `_`".to_owned());
     }
+    Ok(name.to_owned())
 }
 
 impl Repository {
-    /// Sends no request.
+    /// Returns the repository of a timeline, without sending a request.
     pub fn new(store: Store, timeline: &str) -> Self {
         Self {
             store,
@@ -52,7 +53,8 @@ impl Repository {
         }
     }
 
-    /// Returns the timelines at a URL that have points, or the one with this name. None is an error.
+    /// Returns the timelines at a URL that have points, or the one with this name. Fails if there
+    /// is none.
     pub async fn find(
         host: &Host,
         config: &ServerConfig,
@@ -61,6 +63,8 @@ impl Repository {
     ) -> Result<Vec<Self>, Error> {
         let store = tier::open_store(url, &config.properties, host).map_err(Error::Refused)?;
         let objects = store.list(&format!("backup/{POINTS}")).await?;
+
+        // A key is `backup/points/TIMELINE/NUMBER`.
         let names = objects
             .iter()
             .filter_map(|object| object.path.split('/').nth(2));
@@ -106,38 +110,6 @@ impl Repository {
         .map(|(kind, count)| (kind, count.load(Relaxed)))
     }
 
-    /// Marks the bucket as this cluster's. Refuses one of another cluster, and a store that cannot keep two writers apart.
-    pub async fn claim(&self, cluster_id: &str) -> Result<(), Error> {
-        let store = &self.store;
-        let id = Bytes::from(cluster_id.to_owned());
-        store.prepare().await?;
-        let found = match Error::unless_damaged(self.get(CLUSTER).await)? {
-            Some(found) => found,
-            None => self
-                .create(CLUSTER.to_owned(), id.clone())
-                .await
-                .map(|()| id.clone())?,
-        };
-
-        if found != id {
-            let other = String::from_utf8_lossy(&found[..found.len().min(64)])
-                .escape_debug()
-                .to_string();
-            return Err(Error::Refused(format!(
-                "{store} has the restore points of cluster `{other}`, and this is cluster `{cluster_id}`; set mainstem.backup.url to another prefix, \
-                 or get that cluster back with `mainstem restore`"
-            )));
-        }
-
-        match store.create(CLUSTER, id).await {
-            Err(error) if error.kind == ErrorKind::Exists => Ok(()),
-            Err(error) => Err(error.into()),
-            Ok(()) => Err(Error::Refused(format!(
-                "{store} ignores conditional writes; use a store that supports If-None-Match"
-            ))),
-        }
-    }
-
     /// Returns the numbers of the points, the oldest first.
     pub async fn numbers(&self) -> Result<Vec<u64>, Error> {
         Ok(self
@@ -154,6 +126,16 @@ impl Repository {
         decode(&key, &self.get(&key).await?, Point::decode)
     }
 
+    /// Reads a point, or returns `None` if the bucket does not have it.
+    async fn point_if_present(&self, number: u64) -> Result<Option<Point>, Error> {
+        let key = self.point_key(number);
+        match self.store.get(&key).await {
+            Ok(object) => decode(&key, &object, Point::decode).map(Some),
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// Reads all points, the oldest first. The inner errors are damage.
     pub async fn points(&self) -> Result<Vec<Result<Point, Error>>, Error> {
         let mut points = Vec::new();
@@ -161,13 +143,16 @@ impl Repository {
             let mut requests = Vec::new();
             for &number in numbers {
                 let repository = self.clone();
-                requests.push(tokio::spawn(async move { repository.point(number).await }));
+                requests.push(tokio::spawn(async move {
+                    repository.point_if_present(number).await
+                }));
             }
             for request in requests {
                 match request.await? {
-                    // It has just expired.
-                    Err(Error::Damaged(_, MISSING)) => {}
-                    point @ (Ok(_) | Err(Error::Damaged(..))) => points.push(point),
+                    Ok(Some(point)) => points.push(Ok(point)),
+                    // The point has expired since the listing.
+                    Ok(None) => {}
+                    Err(damage @ Error::Damaged(..)) => points.push(Err(damage)),
                     Err(error) => return Err(error),
                 }
             }
@@ -188,13 +173,17 @@ impl Repository {
         Ok(None)
     }
 
-    /// Returns the newest point that is not later than a time. Damage is an error, because an older point must be somebody's choice.
+    /// Returns the newest point that is not later than a time. Fails if that point may be a damaged
+    /// one: only the operator may choose to fall back to an older point.
     pub async fn point_at(&self, time_ms: Option<i64>) -> Result<Point, Error> {
-        let mut damage = None;
         let points = match (time_ms, self.numbers().await?.pop()) {
             (None, Some(newest)) => vec![self.point(newest).await],
             _ => self.points().await?,
         };
+
+        // The time of a damaged point is unknown. It is ruled out only if an older point is still
+        // too late.
+        let mut damage = None;
         for point in points.into_iter().rev() {
             match point {
                 Ok(point) if time_ms.is_none_or(|at| point.time_ms <= at) => {
@@ -219,27 +208,28 @@ impl Repository {
         }))
     }
 
-    /// Writes a point whose logs the brokers have uploaded. It fails if another one with this number was faster.
+    /// Writes a point whose logs the brokers have uploaded. It fails if another broker has written
+    /// this number first.
     pub async fn commit(
         &self,
         (number, time_ms): (u64, i64),
         (cluster_id, image, config): (&str, &MetadataImage, &ServerConfig),
         indexes: Vec<(NodeId, ObjectId)>,
     ) -> Result<Point, Error> {
-        let mut point = Point::new(
-            ObjectId {
-                point: number,
-                random: rand::random(),
-            },
-            time_ms,
-            cluster_id,
-            image,
-        );
+        let metadata = ObjectId {
+            point: number,
+            random: rand::random(),
+        };
+        let mut point = Point::new(metadata, time_ms, cluster_id, image);
         point.defaults = crate::retention::defaults(&config.properties);
 
         for (broker, id) in indexes {
             let index = Error::unless_damaged(self.index(id).await)?.ok_or_else(|| {
-                Error::Refused(format!("{} lacks what broker {broker} has uploaded; mainstem.backup.url must be the same place for all brokers", self.store))
+                Error::Refused(format!(
+                    "{} lacks what broker {broker} has uploaded; mainstem.backup.url must be the \
+                     same place for all brokers",
+                    self.store
+                ))
             })?;
             point.bytes += index.values().map(LogCopy::bytes).sum::<u64>();
             point.indexes.push((broker.0, id));
@@ -249,7 +239,8 @@ impl Repository {
             .await?;
         self.check_owner(image).await?;
 
-        // A point of this number may have come and expired meanwhile.
+        // The conditional write is not enough: a point with this number may have been written and
+        // have expired meanwhile.
         if self.numbers().await?.last().map_or(1, |last| last + 1) != number {
             return Err(Error::NotReady(format!(
                 "another broker has written restore point {number}"
@@ -260,57 +251,12 @@ impl Repository {
         Ok(point)
     }
 
-    /// Refuses a cluster that has only its id in common with the newest point. Its empty points would replace the real ones.
-    pub fn check_lineage(&self, newest: &Point, image: &MetadataImage) -> Result<(), Error> {
-        if newest.is_continued_by(image) {
-            return Ok(());
-        }
-        Err(Error::Refused(format!(
-            "{} has the restore points of an earlier cluster with this id; get it back with `mainstem restore`, or set mainstem.backup.url to another prefix",
-            self.store
-        )))
-    }
-
-    /// Refuses a cluster whose timeline another one has adopted.
-    pub async fn check_owner(&self, image: &MetadataImage) -> Result<(), Error> {
-        match self
-            .owners()
-            .await?
-            .pop()
-            .filter(|owner| owner != format::owner(image))
-        {
-            Some(owner) => Err(Error::Refused(format!(
-                "the restored cluster `{owner}` has adopted the restore points in {}; stop this cluster, or set mainstem.backup.url to another prefix",
-                self.store
-            ))),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns the names of the restores that have adopted the timeline, in order.
-    pub(crate) async fn owners(&self) -> Result<Vec<String>, Error> {
-        Ok(self
-            .names(OWNERS)
-            .await?
-            .iter()
-            .filter_map(|name| Some(name.split_once('-')?.1.to_owned()))
-            .collect())
-    }
-
-    pub(crate) async fn add_owner(&self, number: usize, name: &str) -> Result<(), Error> {
-        self.create(
-            self.key(OWNERS, &format!("{number:020}-{name}")),
-            name.to_owned().into(),
-        )
-        .await
-    }
-
     /// Returns the objects that were found damaged, and have not expired yet.
     pub async fn damaged_objects(&self) -> Result<BTreeSet<ObjectId>, Error> {
         self.objects(DAMAGED).await
     }
 
-    /// Has the brokers upload the records of an object again.
+    /// Marks an object as damaged, so that the brokers upload its records again for the next point.
     pub async fn mark_damaged(&self, id: ObjectId) -> Result<(), Error> {
         self.create(self.key(DAMAGED, &id), id.to_string().into())
             .await
@@ -349,6 +295,7 @@ impl Repository {
         Ok(image)
     }
 
+    /// Downloads the batches of a chunk, and verifies their checksum.
     pub(crate) async fn chunk(&self, chunk: &Chunk) -> Result<Bytes, Error> {
         let key = self.key(DATA, &chunk.object);
         let position = u64::from(chunk.position);
@@ -356,7 +303,7 @@ impl Repository {
             .store
             .read(&key, position..position + u64::from(chunk.size))
             .await
-            .map_err(|error| missing(&key, error))?;
+            .map_err(|error| missing_as_damage(&key, error))?;
         if tier::crc32c(&bytes) == chunk.crc {
             Ok(bytes)
         } else {
@@ -372,19 +319,20 @@ impl Repository {
         self.create(self.key(DATA, &id), bytes)
     }
 
-    fn create(&self, key: String, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
+    pub(crate) fn create(&self, key: String, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
         let store = self.store.clone();
         Box::pin(async move { Ok(store.create_or_confirm(&key, bytes).await??) })
     }
 
-    async fn get(&self, key: &str) -> Result<Bytes, Error> {
+    pub(crate) async fn get(&self, key: &str) -> Result<Bytes, Error> {
         self.store
             .get(key)
             .await
-            .map_err(|error| missing(key, error))
+            .map_err(|error| missing_as_damage(key, error))
     }
 
-    async fn names(&self, kind: &str) -> Result<Vec<String>, Error> {
+    /// Lists one of this timeline's folders, and returns the last part of each key.
+    pub(crate) async fn names(&self, kind: &str) -> Result<Vec<String>, Error> {
         let objects = self
             .store
             .list(&format!("backup/{kind}/{}", self.timeline))
@@ -404,7 +352,7 @@ impl Repository {
     }
 }
 
-fn missing(key: &str, error: bucket::Error) -> Error {
+fn missing_as_damage(key: &str, error: bucket::Error) -> Error {
     if error.kind == ErrorKind::NotFound {
         Error::Damaged(key.to_owned(), MISSING)
     } else {
@@ -412,6 +360,7 @@ fn missing(key: &str, error: bucket::Error) -> Error {
     }
 }
 
+/// Verifies the checksum and the version of an object, and decodes its fields with `read`.
 fn decode<T>(
     key: &str,
     object: &Bytes,

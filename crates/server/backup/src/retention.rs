@@ -1,6 +1,7 @@
 //! Pure: keeps a restored cluster from deleting what was restored.
 //!
-//! The brokers' files have defaults for topics, and may be lost with the disks. So a point has those that decide what is deleted.
+//! The brokers' files have defaults for topics, and may be lost with the disks. So a point has
+//! those that decide what is deleted.
 use crate::Point;
 use base::CollectOrdered;
 use config::{Layers, Properties, TopicConfig};
@@ -16,7 +17,7 @@ const DEFAULTS: [(&str, &str); 5] = [
     ("delete.retention.ms", "log.cleaner.delete.retention.ms"),
     ("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"),
 ];
-/// Only a file can have this one.
+/// This setting cannot be set cluster-wide, so a restore can only warn about it.
 const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 
 /// Returns the values that a broker's file gives these defaults.
@@ -51,18 +52,24 @@ pub(crate) fn inherit(
     file: &Properties,
     warnings: &mut Vec<String>,
 ) -> Vec<Record> {
-    let (new, built_in, mut records) = (defaults(file), defaults(&Properties::new()), Vec::new());
+    let new = defaults(file);
+    let built_in = defaults(&Properties::new());
+
+    let mut records = Vec::new();
     for (key, value) in point.defaults.iter().filter(|old| !new.contains(old)) {
+        // A cluster-wide setting overrides both files.
         if image.config_value(&ConfigResource::CLUSTER, key).is_some() {
             continue;
         }
+
+        // The file may set the value under a synonym, such as `log.retention.hours`.
         let is_unset = !file.contains_key(key)
             && new
                 .iter()
                 .any(|entry| entry.0 == *key && built_in.contains(entry));
-        records.extend(is_unset.then(|| setting(&ConfigResource::CLUSTER, key, value)));
 
         let outcome = if is_unset {
+            records.push(setting(&ConfigResource::CLUSTER, key, value));
             "it becomes a cluster-wide setting, unless the controllers' files have it"
         } else {
             "this node's differs"
@@ -76,22 +83,19 @@ pub(crate) fn inherit(
 
 /// Returns the topics that delete records by their age, each with that age in milliseconds.
 pub(crate) fn expiring_topics(image: &MetadataImage, file: &Properties) -> Vec<(Text, u128)> {
-    let retention = |name: &Text| {
-        let config = topic_config(image, file, name);
-        Some((
-            name.clone(),
-            config
-                .retention_ms
-                .filter(|_| config.cleanup_policy.delete)?
-                .as_millis(),
-        ))
-    };
-    image
-        .topics()
-        .filter_map(|topic| retention(&topic.name))
-        .collect()
+    let mut topics = Vec::new();
+    for topic in image.topics() {
+        let config = topic_config(image, file, &topic.name);
+        if config.cleanup_policy.delete
+            && let Some(retention) = config.retention_ms
+        {
+            topics.push((topic.name.clone(), retention.as_millis()));
+        }
+    }
+    topics
 }
 
+/// Returns the effective settings of a topic: its own, then the cluster's, then the file's.
 pub(crate) fn topic_config(image: &MetadataImage, file: &Properties, topic: &Text) -> TopicConfig {
     let settings = |resource| -> Properties {
         image
@@ -109,6 +113,7 @@ pub(crate) fn topic_config(image: &MetadataImage, file: &Properties, topic: &Tex
     .topic_config(&settings(ConfigResource::topic(topic.clone())))
 }
 
+/// Returns the metadata record that sets one value.
 pub(crate) fn setting(resource: &ConfigResource, key: &str, value: &str) -> Record {
     let resource_type = resource.resource_type.to_wire();
     let resource_name = resource.name.clone();

@@ -1,5 +1,6 @@
-//! The records of a log that are in tiered storage. A restore point has only their manifest, and a restore leaves them in the bucket.
-use crate::{Error, copy::LogCopy, verify::Source};
+//! The records of a log that are in tiered storage. A restore point has only their manifest, and a
+//! restore leaves them in the bucket.
+use crate::{Error, copy::LogCopy, verify::PartitionCopy};
 use base::{LeaderEpoch, Offset, TopicId};
 use bucket::Store;
 use bytes::Bytes;
@@ -12,12 +13,14 @@ use tier::{
     catalog::{self, Catalog},
 };
 
+/// Opens the store of tiered topics, if the settings have one.
 pub(crate) fn remote_store(host: &Host, config: &ServerConfig) -> Result<Option<Store>, Error> {
     let open =
         |url: String| tier::open_store(&url, &config.properties, host).map_err(Error::Refused);
     tier::remote_url(&config.properties).map(open).transpose()
 }
 
+/// Decodes the manifest that a point has for a partition. Returns `None` if it is not tiered.
 fn manifest(copy: &LogCopy) -> Result<Option<Manifest>, Error> {
     let unknown = || {
         Error::Refused(
@@ -25,9 +28,11 @@ fn manifest(copy: &LogCopy) -> Result<Option<Manifest>, Error> {
                 .to_owned(),
         )
     };
-    (!copy.tiered.is_empty())
-        .then(|| Manifest::decode(&copy.tiered).ok_or_else(unknown))
-        .transpose()
+
+    if copy.tiered.is_empty() {
+        return Ok(None);
+    }
+    Manifest::decode(&copy.tiered).map(Some).ok_or_else(unknown)
 }
 
 /// The store of tiered topics, as one timeline uses it.
@@ -37,13 +42,15 @@ pub(crate) struct RemoteTier {
 }
 
 impl RemoteTier {
-    /// Returns `None` if none of these partitions is tiered. Refuses a store that is not the cluster's.
+    /// Returns `None` if none of these partitions is tiered. Refuses a store that is not the
+    /// cluster's.
     pub(crate) async fn open(
         store: Option<Store>,
-        (cluster_id, timeline): (&str, &str),
-        sources: &[Source<'_>],
+        cluster_id: &str,
+        timeline: &str,
+        sources: &[PartitionCopy<'_>],
     ) -> Result<Option<Self>, Error> {
-        let Some(tiered) = sources.iter().find(|source| !source.copy.tiered.is_empty()) else {
+        let Some(tiered) = sources.iter().find(|source| source.is_tiered()) else {
             return Ok(None);
         };
         match store {
@@ -54,13 +61,14 @@ impl RemoteTier {
                 }))
             }
             _ => Err(Error::Refused(format!(
-                "`{}` is in tiered storage; set mainstem.remote.url as the cluster had it; if that store is lost, restore with --skip-tiered",
+                "`{}` is in tiered storage; set mainstem.remote.url as the cluster had it; if \
+                 that store is lost, restore with --skip-tiered",
                 tiered.topic.name
             ))),
         }
     }
 
-    fn archive(&self, source: &Source<'_>) -> Archive {
+    fn archive(&self, source: &PartitionCopy<'_>) -> Archive {
         Archive::new(
             self.store.clone(),
             &self.timeline,
@@ -72,7 +80,7 @@ impl RemoteTier {
     /// Returns the tiered offsets of a partition that are lost, each with the reason.
     pub(crate) async fn losses(
         &self,
-        source: &Source<'_>,
+        source: &PartitionCopy<'_>,
     ) -> Result<Vec<(Range<Offset>, tier::Error)>, Error> {
         let Some(manifest) = manifest(source.copy)? else {
             return Ok(Vec::new());
@@ -80,10 +88,11 @@ impl RemoteTier {
         Ok(self.archive(source).losses(&manifest).await?)
     }
 
-    /// Lets an empty log go on behind the point's manifest. Returns damage that was passed over.
+    /// Makes an empty log start where the point's manifest ends. Returns a warning if a damaged
+    /// producer snapshot was skipped.
     pub(crate) async fn resume(
         &self,
-        source: &Source<'_>,
+        source: &PartitionCopy<'_>,
         log: &Log,
         skips_damage: bool,
     ) -> Result<Option<String>, Error> {
@@ -100,25 +109,21 @@ impl RemoteTier {
 
         if current.is_some_and(|current| current.leader_epoch > epoch) {
             return Err(Error::Refused(format!(
-                "a restored cluster has led {} in the timeline `{}` already; choose another --name, and start no node before all are restored",
+                "a restored cluster has led {} in the timeline `{}` already; choose another \
+                 --name, and start no node before all are restored",
                 source.partition, self.timeline
             )));
         }
 
         let (resumption, damage) = match archive.resumption(&manifest, manifest.end).await {
             Err(error @ tier::Error::Damaged(_)) if skips_damage => {
-                let Manifest {
-                    start, end, epochs, ..
-                } = manifest.clone();
-                (
-                    Resumption {
-                        start,
-                        end,
-                        epochs,
-                        producers: Bytes::new(),
-                    },
-                    Some(error.to_string()),
-                )
+                let without_producers = Resumption {
+                    start: manifest.start,
+                    end: manifest.end,
+                    epochs: manifest.epochs.clone(),
+                    producers: Bytes::new(),
+                };
+                (without_producers, Some(error.to_string()))
             }
             Err(tier::Error::Damaged(key)) => {
                 return Err(Error::Damaged(key, "is damaged or missing"));
@@ -129,8 +134,9 @@ impl RemoteTier {
         Ok(damage)
     }
 
-    /// Makes the point's manifest the current one. In an adopted timeline, that fences the earlier leader.
-    pub(crate) async fn commit(&self, source: &Source<'_>) -> Result<(), Error> {
+    /// Makes the point's manifest the current one. In an adopted timeline, that fences the earlier
+    /// leader.
+    pub(crate) async fn commit(&self, source: &PartitionCopy<'_>) -> Result<(), Error> {
         let Some(manifest) = manifest(source.copy)? else {
             return Ok(());
         };
@@ -139,6 +145,8 @@ impl RemoteTier {
         self.archive(source)
             .commit_restored(&manifest, topic.partitions[&index].leader_epoch)
             .await?;
+
+        // The rest concerns the whole topic, so only the replicas of partition 0 do it.
         if index > 0 {
             return Ok(());
         }
@@ -166,19 +174,20 @@ impl RemoteTier {
         let mut found = BTreeSet::new();
         loop {
             let page = self.store.list_page(&folder, token).await?;
-            found.extend(page.objects.iter().filter_map(|object| {
-                object
-                    .path
-                    .strip_prefix(&folder)?
-                    .split('/')
-                    .nth(1)?
-                    .parse::<i32>()
-                    .ok()
-            }));
+            for object in &page.objects {
+                found.extend(partition_in_key(&object.path, &folder));
+            }
+
             token = page.next;
             if token.is_none() {
                 return Ok(found);
             }
         }
     }
+}
+
+/// Reads the partition from a key of the form `TOPIC-FOLDER/PARTITION/...`.
+fn partition_in_key(key: &str, topic_folder: &str) -> Option<i32> {
+    let below_topic = key.strip_prefix(topic_folder)?;
+    below_topic.split('/').nth(1)?.parse().ok()
 }

@@ -1,4 +1,9 @@
 //! Copies what is new in the logs that a broker leads.
+//!
+//! An upload starts from the copies of the previous point. For each log it drops the chunks that no
+//! longer match, and appends the new batches. Last it writes the broker's index of all copies.
+mod reader;
+
 use crate::{
     Error, ObjectId, Repository,
     copy::{Chunk, Index, LogCopy, MIN_OWN_BYTES},
@@ -9,14 +14,15 @@ use bucket::Pending;
 use bytes::Bytes;
 use host::threads::Threads;
 use planted::StorageBug;
-use records::{Batches, HEADER_LEN};
+use reader::{BatchRun, read};
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,
 };
-use storage::{LogPin, Read};
+use storage::LogPin;
 use tokio::task::JoinHandle;
 
+/// The target size of an object with batches.
 const OBJECT_BYTES: usize = 8 << 20;
 const PARALLEL_WRITES: usize = 4;
 
@@ -49,26 +55,28 @@ pub struct Uploader {
     repository: Repository,
     threads: Threads,
     broker: NodeId,
+    /// A random id of this process, for [`LogCopy::writer`].
     process: i64,
     /// The number of the point that is being made.
     point: u64,
-    /// What earlier attempts at that point have copied. So a first upload of many hours survives outages and elections.
+    /// What earlier attempts at that point have copied. So a first upload of many hours survives
+    /// outages and elections.
     copies: Index,
-    /// Objects that chunks name, and that the bucket has not confirmed.
+    /// Objects that chunks refer to, and that the bucket has not confirmed.
     unconfirmed: BTreeSet<ObjectId>,
     writes: VecDeque<JoinHandle<Result<ObjectId, Error>>>,
+    /// The shared object that is being filled with the small tails of logs.
     shared: Option<(ObjectId, Vec<u8>)>,
     throttle: Option<Box<dyn Throttle>>,
 }
 
-/// Consecutive batches of a log.
-#[derive(Default)]
-struct Piece {
-    bytes: Vec<u8>,
-    end: Offset,
-    last_header_crc: u32,
-    /// Whether some offset has no record.
-    has_gaps: bool,
+/// The outcome of an attempt to add a log's new batches to its copy.
+#[derive(PartialEq)]
+enum Extension {
+    Complete,
+    /// The cleaner has compacted the new batches already. It may have removed a tombstone or a
+    /// transaction marker whose records the copy has, so the whole log must be copied again.
+    OvertakenByCleaner,
 }
 
 impl Uploader {
@@ -97,8 +105,8 @@ impl Uploader {
         }
     }
 
-    /// Copies logs for the point with this number, and returns their index. `retained` is the time from the oldest point that is wanted until
-    /// now. The future may be dropped at any time.
+    /// Copies logs for the point with this number, and returns their index. `retained` is the time
+    /// from the oldest point that is wanted until now. The future may be dropped at any time.
     pub async fn upload(
         &mut self,
         point: u64,
@@ -106,7 +114,8 @@ impl Uploader {
         retained: std::ops::Range<i64>,
     ) -> Result<ObjectId, Error> {
         self.prepare(point, &cuts).await?;
-        // The cleaner waits for these.
+
+        // Compacted logs go first, because their pins hold up the cleaner.
         let (compacted, others): (Vec<_>, Vec<_>) = cuts
             .into_iter()
             .partition(|cut| cut.pin.log().config().compact);
@@ -114,7 +123,7 @@ impl Uploader {
 
         for cut in compacted.into_iter().chain(others) {
             self.drop_diverged(&cut).await?;
-            while !self.extend(&cut, &retained).await? {
+            while self.extend(&cut, &retained).await? == Extension::OvertakenByCleaner {
                 self.copy_of(&cut).truncate(0);
             }
             index.insert(cut.partition, self.copy_of(&cut).clone());
@@ -127,18 +136,34 @@ impl Uploader {
         Ok(id)
     }
 
-    /// Finds the copies to go on from.
+    /// Finds the copies to continue, and removes the chunks whose objects are damaged or
+    /// unconfirmed.
     async fn prepare(&mut self, point: u64, cuts: &[LogCut]) -> Result<(), Error> {
+        // An earlier attempt may have been dropped halfway.
         self.writes.drain(..).for_each(|write| write.abort());
         self.shared = None;
         if std::mem::replace(&mut self.point, point) != point {
             self.copies.clear();
         }
 
+        self.load_previous_copies(point, cuts).await?;
+
+        let mut unusable = self.repository.damaged_objects().await?;
+        unusable.append(&mut self.unconfirmed);
+        for copy in self.copies.values_mut() {
+            copy.truncate_at(&|chunk| unusable.contains(&chunk.object));
+        }
+        Ok(())
+    }
+
+    /// Takes the copies that are still missing from the point before `point`.
+    async fn load_previous_copies(&mut self, point: u64, cuts: &[LogCut]) -> Result<(), Error> {
         let previous = Error::unless_damaged(self.repository.point(point.saturating_sub(1)).await)?;
         let indexes = previous
             .map(|previous| previous.indexes)
             .unwrap_or_default();
+
+        // The indexes of other brokers are needed only for partitions whose leader has changed.
         let (own, others): (Vec<_>, Vec<_>) = indexes
             .into_iter()
             .partition(|(broker, _)| *broker == self.broker.0);
@@ -160,11 +185,6 @@ impl Uploader {
             }
         }
 
-        let mut unusable = self.repository.damaged_objects().await?;
-        unusable.append(&mut self.unconfirmed);
-        for copy in self.copies.values_mut() {
-            copy.truncate_at(&|chunk| unusable.contains(&chunk.object));
-        }
         Ok(())
     }
 
@@ -190,88 +210,90 @@ impl Uploader {
             .as_ref()
             .map_or(cut.start, |tiered| tiered.end.max(cut.start));
         copy.fit(from, cut.end, is_compacted);
+
+        // Once compaction has removed more than half of what the copy holds, a new copy is cheaper.
         if is_compacted && copy.bytes() > 2 * log.size_in_bytes() {
             copy.truncate(0);
         }
 
-        while let Some(last) = copy
-            .chunks
-            .last()
-            .copied()
-            .filter(|_| copy.writer != writer)
+        // After a restart or an election, drop chunks until one ends with a batch that the log has.
+        while copy.writer != writer
+            && let Some(last) = copy.chunks.last().copied()
         {
-            if read(&self.threads, cut, last.end.plus(-1), 1)
-                .await?
-                .last_header_crc
-                == last.last_header_crc
-            {
+            let last_batch = read(&self.threads, cut, last.end.plus(-1), 1).await?;
+            if last_batch.last_header_crc == last.last_header_crc {
                 break;
             }
-            copy.truncate(if is_compacted {
+
+            let kept = if is_compacted {
                 0
             } else {
                 copy.chunks.len() - 1
-            });
+            };
+            copy.truncate(kept);
         }
 
         copy.writer = writer;
         Ok(())
     }
 
-    /// Adds the rest of the log to its copy. Returns `false` if the cleaner was there first: it may have removed a tombstone or a marker
-    /// whose records the copy has.
+    /// Adds the rest of the log to its copy.
     async fn extend(
         &mut self,
         cut: &LogCut,
         retained: &std::ops::Range<i64>,
-    ) -> Result<bool, Error> {
+    ) -> Result<Extension, Error> {
         let log = cut.pin.log();
         let copy = self.copies.entry(cut.partition).or_default();
-        let mut piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
+        let mut run = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
 
-        // The bucket may have what a damaged log has lost.
+        // Merging reads chunks from the log again. A damaged log may have lost their records.
         if let Some(first) = copy
-            .first_to_merge(piece.bytes.len(), retained.start)
+            .first_to_merge(run.bytes.len(), retained.start)
             .filter(|_| !log.has_gap())
         {
             copy.truncate(first);
-            piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
+            run = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
         }
 
-        let needs_all = log.config().compact
+        let needs_every_offset = log.config().compact
             && !copy.chunks.is_empty()
             && !StorageBug::BackupMissesTombstones.is_planted();
-        let shared_ms = (piece.bytes.len() < MIN_OWN_BYTES).then_some(retained.end);
-        while !(needs_all && piece.has_gaps) {
-            if piece.bytes.is_empty() {
+        let shared_ms = (run.bytes.len() < MIN_OWN_BYTES).then_some(retained.end);
+        while !(needs_every_offset && run.has_gaps) {
+            if run.bytes.is_empty() {
                 self.copy_of(cut).end = cut.end;
-                return Ok(true);
+                return Ok(Extension::Complete);
             }
 
             if let Some(throttle) = &mut self.throttle {
-                throttle.admit(piece.bytes.len() as u64).await;
+                throttle.admit(run.bytes.len() as u64).await;
             }
-            let chunk = self.store(piece, shared_ms);
+            let chunk = self.store(run, shared_ms);
             let copy = self.copy_of(cut);
             copy.chunks.push(chunk);
             copy.end = chunk.end;
-            if !needs_all {
+
+            // Otherwise the pin must stay, because the copy may have to start over.
+            if !needs_every_offset {
                 cut.pin.release_below(chunk.end);
             }
 
             self.wait_for_writes(PARALLEL_WRITES - 1).await?;
-            piece = read(&self.threads, cut, chunk.end, OBJECT_BYTES).await?;
+            run = read(&self.threads, cut, chunk.end, OBJECT_BYTES).await?;
         }
-        Ok(false)
+        Ok(Extension::OvertakenByCleaner)
     }
 
-    fn store(&mut self, piece: Piece, shared_ms: Option<i64>) -> Chunk {
-        let Piece {
+    /// Starts to upload batches: in an object of their own, or in the shared one if `shared_ms` is
+    /// set.
+    fn store(&mut self, run: BatchRun, shared_ms: Option<i64>) -> Chunk {
+        let BatchRun {
             bytes,
             end,
             last_header_crc,
             ..
-        } = piece;
+        } = run;
         let size = bytes.len() as u32;
         let crc = tier::crc32c(&bytes);
         let chunk = |object, position| Chunk {
@@ -325,6 +347,7 @@ impl Uploader {
         }));
     }
 
+    /// Waits until at most `max_left` writes are in flight.
     async fn wait_for_writes(&mut self, max_left: usize) -> Result<(), Error> {
         while self.writes.len() > max_left
             && let Some(write) = self.writes.pop_front()
@@ -333,66 +356,4 @@ impl Uploader {
         }
         Ok(())
     }
-}
-
-async fn read(
-    threads: &Threads,
-    cut: &LogCut,
-    from: Offset,
-    max_bytes: usize,
-) -> Result<Piece, Error> {
-    if from >= cut.end {
-        return Ok(Piece::default());
-    }
-    let pin = cut.pin.clone();
-    let upper_bound = cut.end;
-    let piece = threads
-        .blocking(move || {
-            read_piece(
-                &pin,
-                Read {
-                    from,
-                    max_bytes,
-                    upper_bound,
-                    min_one_batch: true,
-                },
-            )
-        })
-        .await?;
-    piece.map_err(|error| Error::Log(cut.pin.log().partition().to_string(), Box::new(error)))
-}
-
-/// Reads across segments, until it has at least half of the maximum.
-fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
-    let mut piece = Piece {
-        end: read.from,
-        ..Piece::default()
-    };
-    while piece.end < read.upper_bound && piece.bytes.len() * 2 < read.max_bytes {
-        let found = pin.read(Read {
-            from: piece.end,
-            max_bytes: read.max_bytes - piece.bytes.len(),
-            ..read
-        })?;
-        if found.is_empty() {
-            piece.has_gaps = true;
-            break;
-        }
-
-        for batch in Batches::new(found.clone()) {
-            let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
-            piece.has_gaps |=
-                batch.base_offset > piece.end || batch.record_count <= batch.last_offset_delta;
-            (piece.end, piece.last_header_crc) = (
-                batch.next_offset(),
-                tier::crc32c(&batch.bytes()[..HEADER_LEN]),
-            );
-        }
-
-        match piece.bytes.is_empty() {
-            true => piece.bytes = found.into(),
-            false => piece.bytes.extend_from_slice(&found),
-        }
-    }
-    Ok(piece)
 }

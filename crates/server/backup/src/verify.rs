@@ -5,10 +5,11 @@ use crate::{
     download::Downloads,
     tiered::{RemoteTier, remote_store},
 };
-use base::Offset;
+use base::{NodeId, Offset};
 use config::ServerConfig;
 use host::Host;
 use metadata::{MetadataImage, Topic};
+use std::ops::Range;
 use storage::TopicPartition;
 
 /// Records that a restore point has lost.
@@ -24,6 +25,7 @@ pub struct Damage {
 }
 
 impl Damage {
+    /// Describes the loss of a chunk whose records begin at `from`.
     pub(crate) fn of(
         partition: &TopicPartition,
         from: Offset,
@@ -38,20 +40,41 @@ impl Damage {
             object: Some(chunk.object),
         }
     }
+
+    fn in_tier(partition: &TopicPartition, offsets: Range<Offset>, error: &tier::Error) -> Self {
+        Self {
+            partition: partition.clone(),
+            from: offsets.start,
+            last: offsets.end.plus(-1).max(offsets.start),
+            reason: format!("some of these tiered records are lost: {error}"),
+            object: None,
+        }
+    }
 }
 
 /// A partition with its copy.
-pub(crate) struct Source<'a> {
+pub(crate) struct PartitionCopy<'a> {
     pub topic: &'a Topic,
     pub partition: TopicPartition,
     pub copy: &'a LogCopy,
 }
 
+impl PartitionCopy<'_> {
+    pub(crate) fn is_tiered(&self) -> bool {
+        !self.copy.tiered.is_empty()
+    }
+
+    pub(crate) fn has_replica_on(&self, broker: NodeId) -> bool {
+        let partition = &self.topic.partitions[&self.partition.partition];
+        partition.replicas.contains(&broker)
+    }
+}
+
 /// Returns the copy of each partition of an image.
-pub(crate) fn sources<'a>(
+pub(crate) fn partition_copies<'a>(
     image: &'a MetadataImage,
     logs: &'a Index,
-) -> Result<Vec<Source<'a>>, Error> {
+) -> Result<Vec<PartitionCopy<'a>>, Error> {
     let mut all = Vec::new();
     for topic in image.topics() {
         for &index in topic.partitions.keys() {
@@ -59,7 +82,7 @@ pub(crate) fn sources<'a>(
             let copy = logs
                 .get(&(topic.id, index))
                 .ok_or_else(|| Error::Damaged(format!("for {partition}"), "is in no index"))?;
-            all.push(Source {
+            all.push(PartitionCopy {
                 topic,
                 partition,
                 copy,
@@ -69,7 +92,7 @@ pub(crate) fn sources<'a>(
     Ok(all)
 }
 
-pub(crate) fn chunks(sources: &[Source<'_>]) -> Vec<Chunk> {
+pub(crate) fn chunks(sources: &[PartitionCopy<'_>]) -> Vec<Chunk> {
     sources
         .iter()
         .flat_map(|source| &source.copy.chunks)
@@ -78,8 +101,8 @@ pub(crate) fn chunks(sources: &[Source<'_>]) -> Vec<Chunk> {
 }
 
 impl Repository {
-    /// Returns the records of a point that cannot be restored. Damaged metadata is an error. Tiered topics are looked for in this
-    /// bucket, unless the settings name another.
+    /// Returns the records of a point that cannot be restored. Damaged metadata is an error. Tiered
+    /// topics are looked for in this bucket, unless the settings name another.
     pub async fn verify(
         &self,
         host: &Host,
@@ -88,40 +111,30 @@ impl Repository {
     ) -> Result<Vec<Damage>, Error> {
         let image = self.image(point).await?;
         let logs = self.logs(point).await?;
-        let sources = sources(&image, &logs)?;
+        let sources = partition_copies(&image, &logs)?;
+
         let store = remote_store(host, config)?.unwrap_or_else(|| self.store.clone());
         let remote =
-            RemoteTier::open(Some(store), (&point.cluster_id, self.timeline()), &sources).await?;
+            RemoteTier::open(Some(store), &point.cluster_id, self.timeline(), &sources).await?;
         let mut downloads = Downloads::new(self, chunks(&sources));
         let mut found = Vec::new();
 
-        for source @ Source {
-            partition, copy, ..
-        } in &sources
-        {
-            let mut from = copy.from;
+        for source in &sources {
+            let partition = &source.partition;
             if let Some(remote) = &remote {
-                found.extend(
-                    remote
-                        .losses(source)
-                        .await?
-                        .into_iter()
-                        .map(|(offsets, error)| Damage {
-                            partition: partition.clone(),
-                            from: offsets.start,
-                            last: offsets.end.plus(-1).max(offsets.start),
-                            reason: format!("some of these tiered records are lost: {error}"),
-                            object: None,
-                        }),
-                );
+                for (offsets, error) in remote.losses(source).await? {
+                    found.push(Damage::in_tier(partition, offsets, &error));
+                }
             }
 
-            for chunk in &copy.chunks {
+            let mut from = source.copy.from;
+            for chunk in &source.copy.chunks {
                 match downloads.take(chunk).await {
                     Err(error @ Error::Damaged(..)) => {
-                        found.push(Damage::of(partition, from, chunk, &error))
+                        found.push(Damage::of(partition, from, chunk, &error));
                     }
-                    other => drop(other?),
+                    Err(error) => return Err(error),
+                    Ok(_) => {}
                 }
                 from = chunk.end;
             }

@@ -12,7 +12,8 @@ use storage::{LogConfig, LogManager, StorageOptions};
 
 const METADATA_LOG: &str = "__cluster_metadata-0";
 const META_PROPERTIES: &str = "meta.properties";
-/// What a new file system has, and what `kafka-storage format` writes. That tool names the first voters of a dynamic quorum.
+/// The entries that an unused directory may have: those of a new file system, and those of
+/// `kafka-storage format`, with which operators set the first voters of a dynamic quorum.
 const FORMATTED: [&str; 5] = [
     "lost+found",
     ".lock",
@@ -21,13 +22,15 @@ const FORMATTED: [&str; 5] = [
     METADATA_LOG,
 ];
 
+/// Refuses directories that hold data, or that are formatted for another cluster.
 pub(super) fn check_unused(
     fs: &dyn FileSystem,
     config: &ServerConfig,
     cluster_id: &str,
 ) -> Result<(), Error> {
     let folders = marker::folders(config);
-    let is_unfinished = marker::check_finished(fs, config).is_err();
+    let is_unfinished = marker::is_unfinished(fs, config);
+
     for folder in &folders {
         let names = |folder: &Path| {
             fs.list(folder)
@@ -35,16 +38,21 @@ pub(super) fn check_unused(
                 .into_iter()
                 .map(|entry| entry.name)
         };
-        let is_ours = is_unfinished && marker::read(fs, folder).is_some();
-        let identity =
-            config::read_properties(&fs.read(&folder.join(META_PROPERTIES)).unwrap_or_default())
-                .unwrap_or_default();
-        let used = names(folder)
-            .find(|name| !is_ours && !FORMATTED.contains(&name.as_str()) && !name.ends_with(".tmp"))
+
+        // The leftovers of an interrupted restore may be overwritten, but never a metadata log.
+        let has_leftovers = is_unfinished && marker::read(fs, folder).is_some();
+        let unexpected_entry = names(folder)
+            .find(|name| {
+                !has_leftovers && !FORMATTED.contains(&name.as_str()) && !name.ends_with(".tmp")
+            })
             .or_else(|| {
                 names(&folder.join(METADATA_LOG)).find(|name| !name.ends_with(".checkpoint"))
             });
-        let why = match (used, identity.get("cluster.id")) {
+
+        let meta_properties = fs.read(&folder.join(META_PROPERTIES)).unwrap_or_default();
+        let identity = config::read_properties(&meta_properties).unwrap_or_default();
+
+        let why = match (unexpected_entry, identity.get("cluster.id")) {
             (Some(name), _) => format!("is not empty: it has `{name}`"),
             (None, Some(other)) if other != cluster_id => {
                 format!(
@@ -68,32 +76,38 @@ pub(super) fn begin(
     cluster_id: &str,
 ) -> Result<LogManager, Error> {
     let mut options = StorageOptions::new(config.log_dirs());
-    (options.file_system, options.threads) = (host.files.clone(), host.threads.clone());
+    options.file_system = host.files.clone();
+    options.threads = host.threads.clone();
     options.metadata_directory = Some(config.metadata_log_dir());
+
+    // Opening takes the directories' locks, so that nothing is deleted under a running node.
     let lock = LogManager::open(options.clone())?;
     for folder in marker::folders(config) {
         clear(&*host.files, &folder).map_err(|error| Error::Folder(folder, error))?;
     }
     drop(lock);
+
     let storage = LogManager::open(options)?;
     storage.format(cluster_id, config.node.node_id)?;
     storage.load(0, &|_| LogConfig::new(&TopicConfig::default(), 1))?;
     Ok(storage)
 }
 
+/// Marks a directory as unfinished, and removes everything that formatting has not written.
 fn clear(fs: &dyn FileSystem, folder: &Path) -> io::Result<()> {
     marker::write(fs, folder, UNFINISHED)?;
-    for entry in fs
-        .list(folder)?
-        .iter()
-        .filter(|entry| entry.name != marker::FILE && !FORMATTED.contains(&entry.name.as_str()))
-    {
+
+    for entry in fs.list(folder)? {
+        if entry.name == marker::FILE || FORMATTED.contains(&entry.name.as_str()) {
+            continue;
+        }
+
         let path = folder.join(&entry.name);
         if entry.is_folder {
-            fs.remove_folder(&path)
+            fs.remove_folder(&path)?;
         } else {
-            fs.remove_file(&path)
-        }?;
+            fs.remove_file(&path)?;
+        }
     }
     Ok(())
 }
@@ -106,7 +120,7 @@ pub(super) fn finish(
     records: &[Record],
     plan: &str,
 ) -> Result<(), Error> {
-    // A shutdown passes over a full disk and an offline directory.
+    // `shutdown` ignores a full disk and an offline directory. These calls report them.
     storage.logs().iter().try_for_each(|log| log.flush())?;
     storage.checkpoint_high_watermarks()?;
     storage.checkpoint_log_start_offsets()?;
@@ -122,6 +136,7 @@ pub(super) fn finish(
         written.map_err(|error| Error::Folder(dir, error))?;
     }
 
+    // The plan is written last, because it allows the node to start.
     marker::folders(config).into_iter().try_for_each(|folder| {
         marker::write(fs, &folder, plan).map_err(|error| Error::Folder(folder, error))
     })

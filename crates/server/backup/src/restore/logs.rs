@@ -1,11 +1,12 @@
-//! Writes the logs of a restored broker. They get their batches as a follower does, which rebuilds indexes, epochs and producer state.
+//! Writes the logs of a restored broker. They get their batches as a follower does, which rebuilds
+//! indexes, epochs and producer state.
 use super::RestoreReport;
 use crate::{
     Damage, Error, Repository,
     download::Downloads,
     retention,
     tiered::RemoteTier,
-    verify::{Source, chunks},
+    verify::{PartitionCopy, chunks},
 };
 use bytes::{Buf, Bytes};
 use config::ServerConfig;
@@ -26,60 +27,69 @@ pub(super) struct LogWriter<'a> {
 }
 
 impl LogWriter<'_> {
+    /// Creates the log of each partition, and adds the outcome to the report.
     pub(super) async fn write_all(
         &self,
         repository: &Repository,
-        sources: &[Source<'_>],
+        sources: &[PartitionCopy<'_>],
         report: &mut RestoreReport,
     ) -> Result<(), Error> {
+        // One queue serves all logs, so that the chunks of many small logs download in parallel.
         let mut downloads = Downloads::new(repository, chunks(sources));
-        let now_ms = self.now_ms;
         for source in sources {
-            let log = self.create(source)?;
-            let copy = source.copy;
-            if let Some(tiered) = &self.tiered {
-                report
-                    .warnings
-                    .extend(tiered.resume(source, &log, self.skips_damage).await?);
-            }
-
-            if log.log_end_offset() < copy.from {
-                log.truncate_fully_and_start_at(copy.from)?;
-            }
-            for chunk in &copy.chunks {
-                match downloads.take(chunk).await {
-                    Err(error @ Error::Damaged(..)) if self.skips_damage => {
-                        report.skipped.push(Damage::of(
-                            &source.partition,
-                            log.log_end_offset(),
-                            chunk,
-                            &error,
-                        ));
-                        log.skip_to(chunk.end, now_ms)?;
-                    }
-                    batches => {
-                        let log = log.clone();
-                        let batches = batches?;
-                        report.bytes += batches.len() as u64;
-                        self.host
-                            .threads
-                            .blocking(move || append(&log, batches, now_ms))
-                            .await??;
-                    }
-                }
-            }
-
-            log.skip_to(copy.end, now_ms)?;
-            log.set_high_watermark(copy.end);
-            log.increment_log_start_offset(copy.start)?;
+            self.write_log(source, &mut downloads, report).await?;
             report.replicas += 1;
         }
         Ok(())
     }
 
-    fn create(&self, source: &Source<'_>) -> Result<Arc<Log>, storage::Error> {
+    async fn write_log(
+        &self,
+        source: &PartitionCopy<'_>,
+        downloads: &mut Downloads,
+        report: &mut RestoreReport,
+    ) -> Result<(), Error> {
+        let now_ms = self.now_ms;
+        let copy = source.copy;
+        let log = self.create(source)?;
+
+        if let Some(tiered) = &self.tiered {
+            let warning = tiered.resume(source, &log, self.skips_damage).await?;
+            report.warnings.extend(warning);
+        }
+        if log.log_end_offset() < copy.from {
+            log.truncate_fully_and_start_at(copy.from)?;
+        }
+
+        for chunk in &copy.chunks {
+            match downloads.take(chunk).await {
+                Ok(batches) => {
+                    report.bytes += batches.len() as u64;
+                    let log = log.clone();
+                    let write = move || append(&log, batches, now_ms);
+                    self.host.threads.blocking(write).await??;
+                }
+                Err(error @ Error::Damaged(..)) if self.skips_damage => {
+                    let damage = Damage::of(&source.partition, log.log_end_offset(), chunk, &error);
+                    report.skipped.push(damage);
+                    log.skip_to(chunk.end, now_ms)?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+
+        // The last offsets may have no records, for example after compaction.
+        log.skip_to(copy.end, now_ms)?;
+        log.set_high_watermark(copy.end);
+        log.increment_log_start_offset(copy.start)?;
+        Ok(())
+    }
+
+    fn create(&self, source: &PartitionCopy<'_>) -> Result<Arc<Log>, storage::Error> {
         let topic =
             retention::topic_config(self.image, &self.config.properties, &source.topic.name);
+
+        // The restore flushes each log once, at its end.
         let config = LogConfig {
             durability: Durability::Os,
             flush_messages: i64::MAX,
@@ -95,17 +105,23 @@ impl LogWriter<'_> {
     }
 }
 
-/// The first chunk can begin with batches that were deleted or tiered since, and the log can start inside a batch.
+/// Appends the batches of a chunk.
+///
+/// The first chunk can begin with batches that were deleted or tiered since, and the log can start
+/// inside a batch.
 fn append(log: &Log, mut batches: Bytes, now_ms: i64) -> Result<(), storage::Error> {
     let end = log.log_end_offset();
-    while let Some(header) = BatchHeader::read(&batches)
-        .ok()
-        .filter(|header| header.base_offset < end && log.log_start_offset() == end)
+    while let Ok(header) = BatchHeader::read(&batches)
+        && header.base_offset < end
+        && log.log_start_offset() == end
     {
-        match header.next_offset() <= end {
-            true => batches.advance(header.size_in_bytes().min(batches.len())),
-            false => log.truncate_fully_and_start_at(header.base_offset)?,
+        if header.next_offset() <= end {
+            batches.advance(header.size_in_bytes().min(batches.len()));
+        } else {
+            // A batch cannot be split, so the empty log moves back to its base offset.
+            log.truncate_fully_and_start_at(header.base_offset)?;
         }
     }
+
     log.append_as_follower(batches, now_ms).map(drop)
 }

@@ -1,0 +1,95 @@
+//! Decides which cluster may write restore points.
+//!
+//! Three checks keep clusters apart. A bucket is claimed for one cluster id. The lineage tells that
+//! cluster from one that was formatted anew with the same id. A restored cluster that adopts a
+//! timeline becomes its owner, which fences the clusters before it.
+use crate::{Error, Point, Repository, format};
+use bucket::ErrorKind;
+use bytes::Bytes;
+use metadata::MetadataImage;
+
+const CLUSTER: &str = "backup/cluster";
+
+const OWNERS: &str = "owners";
+
+/// Maximum length of a foreign cluster id in an error message.
+const MAX_QUOTED_BYTES: usize = 64;
+
+impl Repository {
+    /// Marks the bucket as this cluster's. Refuses one of another cluster, and a store that cannot
+    /// keep two writers apart.
+    pub async fn claim(&self, cluster_id: &str) -> Result<(), Error> {
+        let store = &self.store;
+        let id = Bytes::from(cluster_id.to_owned());
+        store.prepare().await?;
+        let found = match Error::unless_damaged(self.get(CLUSTER).await)? {
+            Some(found) => found,
+            None => {
+                self.create(CLUSTER.to_owned(), id.clone()).await?;
+                id.clone()
+            }
+        };
+
+        if found != id {
+            let other = String::from_utf8_lossy(&found[..found.len().min(MAX_QUOTED_BYTES)])
+                .escape_debug()
+                .to_string();
+            return Err(Error::Refused(format!(
+                "{store} has the restore points of cluster `{other}`, and this is cluster \
+                 `{cluster_id}`; set mainstem.backup.url to another prefix, \
+                 or get that cluster back with `mainstem restore`"
+            )));
+        }
+
+        // The object exists by now, so a store with conditional writes must refuse to create it.
+        match store.create(CLUSTER, id).await {
+            Err(error) if error.kind == ErrorKind::Exists => Ok(()),
+            Err(error) => Err(error.into()),
+            Ok(()) => Err(Error::Refused(format!(
+                "{store} ignores conditional writes; use a store that supports If-None-Match"
+            ))),
+        }
+    }
+
+    /// Refuses a cluster that has only its id in common with the newest point. Its empty points
+    /// would replace the real ones.
+    pub fn check_lineage(&self, newest: &Point, image: &MetadataImage) -> Result<(), Error> {
+        if newest.is_continued_by(image) {
+            return Ok(());
+        }
+        Err(Error::Refused(format!(
+            "{} has the restore points of an earlier cluster with this id; get it back with \
+             `mainstem restore`, or set mainstem.backup.url to another prefix",
+            self.store
+        )))
+    }
+
+    /// Refuses a cluster whose timeline another one has adopted.
+    pub async fn check_owner(&self, image: &MetadataImage) -> Result<(), Error> {
+        let current_owner = self.owners().await?.pop();
+        match current_owner.filter(|owner| owner != format::owner(image)) {
+            Some(owner) => Err(Error::Refused(format!(
+                "the restored cluster `{owner}` has adopted the restore points in {}; stop this \
+                 cluster, or set mainstem.backup.url to another prefix",
+                self.store
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the names of the restores that have adopted the timeline, in order.
+    pub(crate) async fn owners(&self) -> Result<Vec<String>, Error> {
+        Ok(self
+            .names(OWNERS)
+            .await?
+            .iter()
+            .filter_map(|name| Some(name.split_once('-')?.1.to_owned()))
+            .collect())
+    }
+
+    /// Adopts the timeline for the restore `name`, after `number` earlier owners.
+    pub(crate) async fn add_owner(&self, number: usize, name: &str) -> Result<(), Error> {
+        let key = self.key(OWNERS, &format!("{number:020}-{name}"));
+        self.create(key, name.to_owned().into()).await
+    }
+}
