@@ -1,12 +1,20 @@
-//! Resolves the names and types of a syntax tree by PostgreSQL's rules, and turns it into a plan as it was written.
+//! Resolves the names and types of a syntax tree by PostgreSQL's rules, and turns it into a plan as
+//! it was written.
+//!
+//! One [`Binder`] walks the whole statement, and each module adds the methods for one part of the
+//! grammar. An expression becomes an [`Expr`], and a query or an item of `FROM` becomes a
+//! [`Relation`]. Each column gets a slot when it is first seen.
 mod call;
 mod coercion;
 mod comparison;
 mod expression;
 mod from;
 mod grouping;
+mod join;
 mod json_records;
+mod naming;
 mod overload;
+mod placement;
 mod query;
 mod records;
 mod scope;
@@ -16,6 +24,7 @@ mod with;
 
 use crate::{
     Catalog, Column, Options, Result, Table, Type,
+    data::NO_MODIFIER,
     error::fail,
     plan::{Expr, Plan, Program, Slot, Subplan, Usage},
     syntax::tree::{Query, Window},
@@ -25,8 +34,10 @@ use std::sync::Arc;
 
 /// The maximum number of columns of all relations of a statement.
 const MAX_SLOTS: usize = 30_000;
+/// The maximum nesting of expressions.
 const MAX_DEPTH: usize = 1000;
-/// The maximum number of expressions, including the copies that `*`, named windows and the like make.
+/// The maximum number of expressions, including the copies that `*`, named windows and the like
+/// make.
 const MAX_EXPRESSIONS: usize = 1_000_000;
 
 /// What a client can know of a statement without running it.
@@ -38,46 +49,19 @@ pub(crate) struct Description {
     pub plan_bytes: usize,
 }
 
+/// Returns the unoptimized program of a statement. Parameters without a type get one from their
+/// use.
 pub(crate) fn bind(
     query: &Query,
     parameters: &[Type],
     catalog: &dyn Catalog,
     options: &Options,
 ) -> Result<(Program, Description)> {
-    let mut binder = Binder {
-        catalog,
-        options,
-        program: Program::default(),
-        parameters: parameters
-            .iter()
-            .map(|kind| Parameter {
-                kind: *kind,
-                untyped_uses: 0,
-            })
-            .collect(),
-        tables: Vec::new(),
-        scopes: Vec::new(),
-        common_tables: Vec::new(),
-        windows: &[],
-        records: Vec::new(),
-        expression_count: 0,
-        depth: 0,
-    };
-
+    let mut binder = Binder::new(parameters, catalog, options);
     let relation = binder.query(query)?;
-    let mut parameters = Vec::new();
-    for parameter in &binder.parameters {
-        if parameter.kind == Type::Unknown && parameter.untyped_uses == 0 {
-            fail!(
-                INDETERMINATE_DATATYPE,
-                "could not determine data type of parameter ${}",
-                parameters.len() + 1
-            );
-        }
-        parameters.push(parameter.kind.or_text());
-    }
+    let parameters = binder.parameter_types()?;
 
-    // Two uses of a parameter may have assumed different types.
+    // Two uses of a parameter may have assumed different types. A second pass gives all the same.
     if binder
         .parameters
         .iter()
@@ -87,27 +71,27 @@ pub(crate) fn bind(
     }
 
     binder.add_query(relation.plan, slots(&relation.columns), Usage::Direct);
+
+    // The modifier of a record means something only inside the binder.
     let columns = relation
         .columns
         .into_iter()
         .map(|Attribute { column, .. }| match column.kind {
             Type::Record | Type::Array(Type::Record) => Column {
-                modifier: -1,
+                modifier: NO_MODIFIER,
                 ..column
             },
             _ => column,
         });
 
     let plan_bytes = 2 * size_of::<Expr>() * (binder.expression_count + binder.program.slot_count);
-    Ok((
-        binder.program,
-        Description {
-            plan_bytes,
-            columns: columns.collect(),
-            parameters,
-            tables: binder.tables,
-        },
-    ))
+    let description = Description {
+        plan_bytes,
+        columns: columns.collect(),
+        parameters,
+        tables: binder.tables,
+    };
+    Ok((binder.program, description))
 }
 
 struct Binder<'a> {
@@ -131,15 +115,57 @@ struct Binder<'a> {
 #[derive(Clone, Copy)]
 struct Parameter {
     kind: Type,
+    /// How often it was used while its type was still unknown.
     untyped_uses: usize,
 }
 
+impl Parameter {
+    fn new(kind: Type) -> Self {
+        Self {
+            kind,
+            untyped_uses: 0,
+        }
+    }
+}
+
+/// A plan, and the columns that it provides.
 struct Relation {
     plan: Plan,
     columns: Vec<Attribute>,
 }
 
-impl Binder<'_> {
+impl<'a> Binder<'a> {
+    fn new(parameters: &[Type], catalog: &'a dyn Catalog, options: &'a Options) -> Self {
+        Self {
+            catalog,
+            options,
+            program: Program::default(),
+            parameters: parameters.iter().copied().map(Parameter::new).collect(),
+            tables: Vec::new(),
+            scopes: Vec::new(),
+            common_tables: Vec::new(),
+            windows: &[],
+            records: Vec::new(),
+            expression_count: 0,
+            depth: 0,
+        }
+    }
+
+    /// Returns the final type of each parameter. One that is used but still has no type is text.
+    fn parameter_types(&self) -> Result<Vec<Type>> {
+        let mut kinds = Vec::new();
+        for (parameter, number) in self.parameters.iter().zip(1..) {
+            if parameter.kind == Type::Unknown && parameter.untyped_uses == 0 {
+                fail!(
+                    INDETERMINATE_DATATYPE,
+                    "could not determine data type of parameter ${number}"
+                );
+            }
+            kinds.push(parameter.kind.or_text());
+        }
+        Ok(kinds)
+    }
+
     fn new_slot(&mut self) -> Result<Slot> {
         if self.program.slot_count == MAX_SLOTS {
             fail!(
@@ -166,6 +192,7 @@ impl Binder<'_> {
             .collect()
     }
 
+    /// Adds a subquery or a common table to the program, and returns its index.
     fn add_query(&mut self, plan: Plan, outputs: Vec<Slot>, usage: Usage) -> usize {
         self.program.queries.push(Subplan {
             plan: Arc::new(plan),
@@ -175,12 +202,14 @@ impl Binder<'_> {
         self.program.queries.len() - 1
     }
 
+    /// Counts work against [`MAX_EXPRESSIONS`], and looks for a cancel request from time to time.
     fn count_expressions(&mut self, count: usize) -> Result<()> {
         const EXPRESSIONS_BETWEEN_CHECKS: usize = 1024;
         if self.expression_count % EXPRESSIONS_BETWEEN_CHECKS + count >= EXPRESSIONS_BETWEEN_CHECKS
         {
             self.catalog.check_planning()?;
         }
+
         self.expression_count += count;
         if self.expression_count > MAX_EXPRESSIONS {
             fail!(
@@ -196,8 +225,11 @@ impl Binder<'_> {
         self.count_expressions(value.heap_bytes() / size_of::<Expr>())
     }
 
+    /// Clones an expression. The copy counts against the limit, because nested copies grow
+    /// exponentially.
     fn copy(&mut self, expr: &Expr) -> Result<Expr> {
-        self.count_expressions(expr.size()).map(|()| expr.clone())
+        self.count_expressions(expr.size())?;
+        Ok(expr.clone())
     }
 }
 
@@ -209,6 +241,8 @@ fn references(columns: &[Attribute]) -> Vec<Expr> {
     columns.iter().map(Attribute::reference).collect()
 }
 
+/// Returns the outer columns that a plan reads, so that the planner sees what a subquery depends
+/// on.
 fn outer_references(plan: &Plan, at: usize) -> Vec<Expr> {
     plan.outer_slots()
         .into_iter()
@@ -229,11 +263,10 @@ fn column_of(name: &str, expr: &Expr) -> Column {
 
 /// Returns the position of an item, and adds the item if it is new.
 fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
-    items
-        .iter()
-        .position(|known| *known == item)
-        .unwrap_or_else(|| {
-            items.push(item);
-            items.len() - 1
-        })
+    if let Some(position) = items.iter().position(|known| *known == item) {
+        return position;
+    }
+
+    items.push(item);
+    items.len() - 1
 }

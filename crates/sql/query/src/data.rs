@@ -1,9 +1,12 @@
 //! PostgreSQL's types, their values, and their text forms.
+mod array_input;
 pub(crate) mod calendar;
 pub(crate) mod cast;
 mod conversion;
+mod float_output;
 mod input;
 pub(crate) mod interval;
+mod interval_input;
 pub(crate) mod json;
 mod kind;
 pub(crate) mod numeric;
@@ -20,3 +23,8 @@ pub(crate) use output::encode_hex;
 pub(crate) use value::row_bytes;
 pub use value::{Field, Value};
 pub use zone::Zone;
+
+/// The type modifier of a type without a length or a precision.
+pub(crate) const NO_MODIFIER: i32 = -1;
+/// PostgreSQL adds this to the modifiers of strings and `numeric`. It is the size of their header.
+pub(crate) const MODIFIER_OFFSET: i32 = 4;

@@ -1,4 +1,5 @@
-//! What the caller provides: tables, their rows, further functions, and the settings of the session.
+//! What the caller provides: tables, their rows, further functions, and the settings of the
+//! session.
 use crate::{Result, Type, Value, Zone};
 use sql_plan::functions::Functions;
 use std::sync::Arc;
@@ -10,8 +11,9 @@ pub trait Catalog {
 
     /// Returns the signatures of the functions of this name that [`Environment::call`] runs.
     ///
-    /// A signature is `format_type(oid, int4) text` or `pg_get_keywords() setof word text, catcode char`. Types have
-    /// the names of [`Type::name`], with `[]` for an array. A parameter may be `any`.
+    /// A signature is `format_type(oid, int4) text` or
+    /// `pg_get_keywords() setof word text, catcode char`. Types have the names of [`Type::name`],
+    /// with `[]` for an array. A parameter may be `any`.
     fn functions(&self, name: &str) -> Vec<&'static str>;
 
     /// Returns the functions of persistent queries, including those that users have created.
@@ -19,7 +21,8 @@ pub trait Catalog {
         Functions::built_in()
     }
 
-    /// Fails if the query was canceled or has timed out. It is called from time to time while a long query is planned.
+    /// Fails if the query was canceled or has timed out. It is called from time to time while a
+    /// long query is planned.
     fn check_planning(&self) -> Result<()> {
         Ok(())
     }
@@ -32,17 +35,20 @@ pub trait Environment: Send + Sync {
 
     /// Runs a function of [`Catalog::functions`]. Arguments may be NULL.
     ///
-    /// A function that returns rows returns an array of them. A row of several columns is an array too.
+    /// A function that returns rows returns an array of them. A row of several columns is an array
+    /// too.
     fn call(&self, name: &str, arguments: &[Value]) -> Result<Value>;
 
-    /// Casts an OID ([`Value::Int`]) or a name ([`Value::Text`]) to `regclass` or a similar type. Returns a
-    /// [`Value::object`].
+    /// Casts an OID ([`Value::Int`]) or a name ([`Value::Text`]) to `regclass` or a similar type.
+    /// Returns a [`Value::object`].
     fn resolve_object(&self, kind: Type, key: &Value) -> Result<Value>;
 
-    /// Fails if the query was canceled or has timed out. It is called about once in a thousand steps.
+    /// Fails if the query was canceled or has timed out. It is called about once in a thousand
+    /// steps.
     fn check_interrupt(&self) -> Result<()>;
 
-    /// Reports the bytes that the query holds in all, when they have changed by a MiB. An error ends the query.
+    /// Reports the bytes that the query holds in all, when they have changed by a MiB. An error
+    /// ends the query.
     fn reserve_memory(&self, bytes: usize) -> Result<()>;
 }
 
@@ -104,9 +110,11 @@ pub struct ScanRequest {
     pub table: Arc<Table>,
     /// The indexes of the columns that are read, in ascending order.
     pub columns: Vec<usize>,
-    /// What all wanted rows satisfy. A scan may ignore any of them, because the query checks each row again.
+    /// What all wanted rows satisfy. A scan may ignore any of them, because the query checks each
+    /// row again.
     pub constraints: Vec<Constraint>,
-    /// How many rows are probably read. It is a hint for the size of fetches, and must not end the scan.
+    /// How many rows are probably read. It is a hint for the size of fetches, and must not end the
+    /// scan.
     pub limit: Option<u64>,
 }
 
@@ -121,7 +129,8 @@ pub struct Constraint {
 
 /// A comparison with values that are not NULL.
 ///
-/// They are of the same variant as the column's values, but may exceed its range, scale or precision.
+/// They are of the same variant as the column's values, but may exceed its range, scale or
+/// precision.
 #[derive(Clone, Debug)]
 pub enum Condition {
     /// Equal to one of these distinct values. There is at least one.

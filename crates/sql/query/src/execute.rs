@@ -1,10 +1,13 @@
 //! Runs a plan. Each step becomes a closure that writes the slots of its next row.
 //!
-//! A step that needs all of its input, such as a sort, reads it when it is opened. Every source of rows counts
-//! steps, so that an interrupt is noticed in any loop.
+//! A step that needs all of its input, such as a sort, reads it when it is opened. Every source of
+//! rows counts its work, so that an interrupt is noticed in any loop.
 mod aggregate;
+mod buffers;
+mod compare;
 mod evaluate;
 mod frame;
+mod index;
 mod join;
 mod memory;
 mod pipeline;
@@ -14,10 +17,10 @@ mod sort;
 mod window;
 
 pub(crate) use memory::Memory;
-pub(crate) use scan::bounds;
 
 use crate::{
     Environment, Options, Result, Type, Value,
+    data::NO_MODIFIER,
     functions::Session,
     plan::{Plan, Program, Slot, Step},
     syntax::tree::JoinKind,
@@ -32,14 +35,18 @@ pub(crate) type Rows = Box<dyn FnMut(&mut Execution) -> Result<bool> + Send>;
 pub(crate) struct Execution {
     program: Arc<Program>,
     session: Session,
+    /// The current value of each column of each relation.
     slots: Vec<Value>,
     parameters: Vec<Value>,
+    /// The value of the innermost `Op::WithSubject`, such as the `x` of `x BETWEEN a AND b`.
     subject: Value,
+    /// The values of [`Program::constants`], as far as they have been evaluated.
     constants: Vec<Option<Value>>,
     constant_memory: Reservation,
     /// The size of the operands that unfinished expressions hold.
     operand_bytes: usize,
-    indexes: Vec<Option<Arc<join::Index>>>,
+    /// The hash table of each [`Step::Index`], once it has been built.
+    indexes: Vec<Option<Arc<index::Index>>>,
 }
 
 impl Execution {
@@ -62,26 +69,28 @@ impl Execution {
         }
     }
 
+    /// Sets the values of `$1`, `$2` and so on, and resolves those of types such as `regclass`.
     pub(crate) fn set_parameters(&mut self, mut values: Vec<Value>, kinds: &[Type]) -> Result<()> {
         for (value, kind) in values.iter_mut().zip(kinds) {
             if kind.element().unwrap_or(*kind).is_object() {
-                *value = self.session.cast(value, *kind, *kind, -1)?;
+                *value = self.session.cast(value, *kind, *kind, NO_MODIFIER)?;
             }
         }
         self.parameters = values;
         Ok(())
     }
 
+    /// Evaluates the eager constants, and opens the statement's own query.
     pub(crate) fn start(&mut self) -> Result<Rows> {
         let program = Arc::clone(&self.program);
         for index in &program.eager_constants {
             self.constant(*index)?;
         }
-        self.open(&program.queries[program.queries.len() - 1].plan, None)
+        self.open(&program.statement().plan, None)
     }
 
     pub(crate) fn result_row(&self) -> Vec<Value> {
-        self.read(&self.program.queries[self.program.queries.len() - 1].outputs)
+        self.read(&self.program.statement().outputs)
     }
 
     /// Starts a plan, of which the caller reads at most `limit` rows.
@@ -115,7 +124,7 @@ impl Execution {
         slots.iter().map(|slot| self.slots[*slot].clone()).collect()
     }
 
-    /// Writes a row that was kept. It counts as a step.
+    /// Makes a buffered row the current one, and counts that as work.
     fn write(&mut self, slots: &[Slot], values: &[Value]) -> Result<()> {
         for (slot, value) in slots.iter().zip(values) {
             self.slots[*slot] = value.clone();
@@ -124,9 +133,9 @@ impl Execution {
     }
 
     fn write_nulls(&mut self, slots: &[Slot]) {
-        slots
-            .iter()
-            .for_each(|slot| self.slots[*slot] = Value::Null);
+        for slot in slots {
+            self.slots[*slot] = Value::Null;
+        }
     }
 
     fn reservation(&self) -> Reservation {

@@ -1,14 +1,18 @@
-//! Pure: runs ad-hoc queries in PostgreSQL's dialect, with PostgreSQL's results, types and error codes.
+//! Pure: runs ad-hoc queries in PostgreSQL's dialect, with PostgreSQL's results, types and error
+//! codes.
 //!
-//! [`prepare`] parses a query, binds its names against a [`Catalog`], and plans it. [`Statement::execute`] returns a
-//! [`Cursor`], which reads tables through an [`Environment`] as its rows are requested.
+//! [`prepare`] parses a query, binds its names against a [`Catalog`], and plans it.
+//! [`Statement::execute`] returns a [`Cursor`], which reads tables through an [`Environment`] as
+//! its rows are requested.
 //!
-//! Each column of each relation in a query has a slot, and an execution has one array of slots. An operator produces
-//! a row by writing its slots. So an expression means the same anywhere in a plan: the planner moves filters without
-//! rewriting them, and a correlated subquery reads the slots of the outer query.
+//! Each column of each relation in a query has a slot, and an execution has one array of slots. A
+//! step of the plan produces a row by writing its slots. So an expression means the same anywhere
+//! in a plan: the planner moves filters without rewriting them, and a correlated subquery reads the
+//! slots of the outer query.
 //!
-//! Invariants: what is not supported is an error with a position. The depth of a query is limited, so that
-//! [`STACK_BYTES`] are enough. Rows that an operator keeps count against [`Options::max_memory_bytes`].
+//! Invariants: what is not supported is an error with a position. The depth of a query is limited,
+//! so that [`STACK_BYTES`] are enough. Rows that a step keeps count against
+//! [`Options::max_memory_bytes`].
 //!
 //! Not here: the protocol, binary formats, the relations of `pg_catalog`, topics and clocks.
 #![forbid(unsafe_code)]

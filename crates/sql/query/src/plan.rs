@@ -1,4 +1,11 @@
-//! Plans: trees of steps that read and write slots.
+//! Plans: trees of steps that read and write slots. A step is a relational operator, such as a scan
+//! or a sort.
+//!
+//! The binder builds a plan as the query was written. [`optimize`] then pushes conditions down,
+//! orders joins, drops unused columns and hoists constants.
+mod bounds;
+mod conditions;
+mod constants;
 mod explain;
 mod expr;
 mod inference;
@@ -6,6 +13,7 @@ mod joins;
 mod pruning;
 mod pushdown;
 
+pub(crate) use bounds::{Bound, bounds};
 pub(crate) use expr::{Comparison, Expr, Op};
 pub(crate) use pushdown::optimize;
 
@@ -26,12 +34,21 @@ pub(crate) struct Program {
     pub queries: Vec<Subplan>,
     /// The expressions of [`Op::Once`].
     pub constants: Vec<Expr>,
-    /// The constants that are evaluated even if no row needs them, as PostgreSQL does when it plans.
+    /// The constants that are evaluated even if no row needs them, as PostgreSQL does when it
+    /// plans.
     pub eager_constants: Vec<usize>,
     pub slot_count: usize,
     pub index_count: usize,
 }
 
+impl Program {
+    /// Returns the outermost query.
+    pub(crate) fn statement(&self) -> &Subplan {
+        self.queries.last().expect("a program has its statement")
+    }
+}
+
+/// A query, and the slots that hold its result columns.
 pub(crate) struct Subplan {
     pub plan: Arc<Plan>,
     pub outputs: Vec<Slot>,
@@ -50,6 +67,7 @@ pub(crate) enum Usage {
     Materialized,
 }
 
+/// One step together with its inputs.
 #[derive(Clone, Default)]
 pub(crate) struct Plan {
     pub step: Step,
@@ -71,7 +89,8 @@ pub(crate) enum Step {
     Values,
     /// The rows of a table for which all expressions are true. Its slots are consecutive.
     Scan(Arc<Table>),
-    /// The rows of one of [`Program::queries`]. The expressions are the outer columns that it reads.
+    /// The rows of one of [`Program::queries`]. The expressions are the outer columns that it
+    /// reads.
     CommonTable(usize),
     /// Keeps the rows for which all expressions are true.
     Filter,
@@ -81,8 +100,8 @@ pub(crate) enum Step {
     Expand,
     /// Runs the second input for each row of the first. The expressions are the conditions.
     Join(JoinKind),
-    /// Keeps its input in a hash table until an outer column changes. Returns the rows for which the first half of
-    /// the expressions equals the second half, which reads only outer columns.
+    /// Keeps its input in a hash table until an outer column changes. Returns the rows for which
+    /// the first half of the expressions equals the second half, which reads only outer columns.
     Index {
         id: usize,
         outer: Vec<Slot>,
@@ -105,7 +124,8 @@ pub(crate) enum Step {
     Intersect,
     /// `EXCEPT ALL`. The expressions are the columns.
     Except,
-    /// Runs the second input until it adds no rows. The slot holds the values of the last round as an array.
+    /// Runs the second input until it adds no rows. The slot holds the values of the last round as
+    /// an array.
     Recursive {
         keeps_duplicates: bool,
     },
@@ -123,6 +143,7 @@ impl Plan {
         }
     }
 
+    /// Sets the slots that this step writes.
     pub(crate) fn writing(self, slots: Vec<Slot>) -> Self {
         Self { slots, ..self }
     }
@@ -132,12 +153,25 @@ impl Plan {
         Self::new(step, vec![self], exprs)
     }
 
+    /// Adds a filter on top, unless there are no conditions.
     pub(crate) fn filtered(self, conditions: Vec<Expr>) -> Self {
         if conditions.is_empty() {
             self
         } else {
             self.then(Step::Filter, conditions)
         }
+    }
+
+    /// Returns the expressions of a [`Step::Index`]: the keys of its rows, and the values to look
+    /// up.
+    pub(crate) fn index_keys(&self) -> (&[Expr], &[Expr]) {
+        self.exprs.split_at(self.exprs.len() / 2)
+    }
+
+    /// Returns the expressions of a [`Step::Limit`]: the count, the offset, and the keys of
+    /// `WITH TIES`.
+    pub(crate) fn limit_clauses(&self) -> (&Expr, &Expr, &[Expr]) {
+        (&self.exprs[0], &self.exprs[1], &self.exprs[2..])
     }
 
     pub(crate) fn visit(&self, visit: &mut dyn FnMut(&Self)) {

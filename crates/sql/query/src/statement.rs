@@ -17,20 +17,18 @@ pub const STACK_BYTES: usize = if cfg!(debug_assertions) {
 
 /// Parses and plans one query. It reads no rows.
 ///
-/// The types of parameters that are left out or [`Type::Unknown`] are inferred. Literals are read in the time zone
-/// of `options`.
+/// The types of parameters that are left out or [`Type::Unknown`] are inferred. Literals are read
+/// in the time zone of `options`.
 pub fn prepare(
     sql: &str,
     parameter_types: &[Type],
     catalog: &dyn Catalog,
     options: &Options,
 ) -> Result<Statement> {
-    let (mut program, description) = bind::bind(
-        &syntax::parse_query(sql)?,
-        parameter_types,
-        catalog,
-        options,
-    )?;
+    let query = syntax::parse_query(sql)?;
+    let (mut program, description) = bind::bind(&query, parameter_types, catalog, options)?;
+    drop(query);
+
     plan::optimize(&mut program);
     Ok(Statement {
         program: Arc::new(program),
@@ -71,7 +69,8 @@ impl Statement {
         self.program.explain()
     }
 
-    /// Returns a cursor before the first row. The values must have the types of [`parameters`](Self::parameters).
+    /// Returns a cursor before the first row. The values must have the types of
+    /// [`parameters`](Self::parameters).
     pub fn execute(
         &self,
         parameters: Vec<Value>,
@@ -86,31 +85,46 @@ impl Statement {
                 parameters.len()
             );
         }
+
         let mut execution = Box::new(Execution::new(
             Arc::clone(&self.program),
             environment,
             options,
         ));
         execution.set_parameters(parameters, self.parameters())?;
-        Ok(Cursor(Some((execution, None))))
+        Ok(Cursor(Phase::NotStarted(execution)))
     }
 }
 
-/// A running query. Its scans and its memory are released at its end, at an error, or when it is dropped.
-pub struct Cursor(Option<(Box<Execution>, Option<Rows>)>);
+/// A running query. Its scans and its memory are released at its end, at an error, or when it is
+/// dropped.
+pub struct Cursor(Phase);
+
+enum Phase {
+    NotStarted(Box<Execution>),
+    Running(Box<Execution>, Rows),
+    Finished,
+}
 
 impl Cursor {
     /// Returns the next row. There are none after an error.
     pub fn next_row(&mut self) -> Result<Option<Vec<Value>>> {
-        let Some((mut execution, rows)) = self.0.take() else {
-            return Ok(None);
+        // Any early return leaves the cursor finished, and drops the execution.
+        let (mut execution, mut rows) = match std::mem::replace(&mut self.0, Phase::Finished) {
+            Phase::NotStarted(mut execution) => {
+                let rows = execution.start()?;
+                (execution, rows)
+            }
+            Phase::Running(execution, rows) => (execution, rows),
+            Phase::Finished => return Ok(None),
         };
-        let mut rows = rows.map_or_else(|| execution.start(), Ok)?;
+
         if !rows(&mut execution)? {
             return Ok(None);
         }
+
         let row = execution.result_row();
-        self.0 = Some((execution, Some(rows)));
+        self.0 = Phase::Running(execution, rows);
         Ok(Some(row))
     }
 }

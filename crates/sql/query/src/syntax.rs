@@ -1,15 +1,20 @@
 //! Parses the queries of PostgreSQL's dialect.
 //!
-//! Every node has the offset that an error about it points to. Special syntax such as `EXTRACT` and `LIKE` becomes a
-//! call or an operator here. The height of a tree is limited, so that later passes may recurse.
+//! Every node has the offset that an error about it points to. Special syntax such as `EXTRACT` and
+//! `LIKE` becomes a call or an operator here. The height of a tree is limited, so that later passes
+//! may recurse.
 mod call;
 mod expression;
+mod from;
+mod group_by;
 mod keywords;
 mod lexer;
 mod parser;
+mod primary;
 mod query;
 pub(crate) mod tree;
 mod type_name;
+mod window;
 
 pub use keywords::{quote_identifier, reserved_words};
 pub use lexer::{Token, TokenKind, tokenize};
@@ -21,12 +26,14 @@ pub(crate) fn parse_query(text: &str) -> Result<tree::Query> {
     let mut parser = Parser::new(text)?;
     let query = parser.query()?;
     while parser.eat(";") {}
-    parser.expect_end().map(|()| query)
+    parser.expect_end()?;
+    Ok(query)
 }
 
 /// Reads the name of a type, such as `numeric(5, 2)[]`. Returns the type and its modifier.
 pub fn parse_type(text: &str) -> Result<(Type, i32)> {
     let mut parser = Parser::new(text)?;
     let kind = parser.type_name()?;
-    parser.expect_end().map(|()| kind)
+    parser.expect_end()?;
+    Ok(kind)
 }

@@ -2,10 +2,11 @@
 use super::{
     Binder,
     coercion::{require_comparable, without_padding},
-    expression::{forbid_aggregates, forbid_rows},
+    placement::{forbid_aggregates, forbid_rows},
 };
 use crate::{
     Result, Type, Value,
+    data::NO_MODIFIER,
     error::fail,
     functions::{self, Body, Function},
     plan::{Expr, Op},
@@ -14,17 +15,20 @@ use crate::{
 use std::sync::Arc;
 
 const MAX_ARGUMENTS: usize = 1000;
+/// The result of `GROUPING` is an `int4` with one bit per argument.
+const MAX_GROUPING_ARGUMENTS: usize = 31;
 
 impl<'a> Binder<'a> {
+    /// Binds a call together with its clauses: `DISTINCT`, `ORDER BY`, `FILTER` and `OVER`.
     pub(super) fn call(&mut self, call: &'a Call, nodes: &'a [Node]) -> Result<Expr> {
         let name = match call.name.as_str() {
             "user" | "current_role" => "current_user",
             "current_catalog" => "current_database",
             name => name,
         };
-        let is_sorted = call.is_distinct || !call.order.is_empty();
-        let is_plain = call.is_plain();
-        if is_plain && let Some(expr) = self.construct(name, nodes)? {
+        if call.is_plain()
+            && let Some(expr) = self.special_form(name, nodes)?
+        {
             return Ok(expr);
         }
 
@@ -40,6 +44,8 @@ impl<'a> Binder<'a> {
                     "the direct arguments of {name} must not read columns"
                 );
             }
+
+            // An ordered-set aggregate gets the sorted values as its last argument.
             arguments.extend_from_slice(&keys);
         }
 
@@ -48,90 +54,56 @@ impl<'a> Binder<'a> {
             None => Expr::constant(Value::Bool(true), Type::Bool),
         };
         let expr = self.function(name, arguments)?;
-        if call.is_within_group != expr.function().is_ordered_set() {
-            fail!(
-                WRONG_OBJECT_TYPE,
-                "{name} {} WITHIN GROUP",
-                if call.is_within_group {
-                    "cannot have"
-                } else {
-                    "requires"
-                }
-            );
-        }
+        check_clauses(name, call, &expr)?;
 
         match (&expr.function().body, &call.window) {
-            (Body::Aggregate(_), _) if expr.operands.is_empty() && !call.has_star => {
-                fail!(
-                    WRONG_OBJECT_TYPE,
-                    "{name} without arguments is written {name}(*)"
-                )
-            }
+            (_, Some(window)) => self.window(expr, filter, window),
             (Body::Aggregate(_), None) => {
                 self.aggregate(vec![expr, filter], call.is_distinct, keys, order)
             }
-            (Body::Window(_), None) => {
-                fail!(
-                    WRONG_OBJECT_TYPE,
-                    "window function {name} requires an OVER clause"
-                )
-            }
-            (Body::Window(_), _) if call.filter.is_some() => {
-                fail!(
-                    FEATURE_NOT_SUPPORTED,
-                    "FILTER is not implemented for {name}"
-                )
-            }
-            (Body::Aggregate(_) | Body::Window(_), _) if is_sorted => {
-                fail!(
-                    FEATURE_NOT_SUPPORTED,
-                    "DISTINCT and ORDER BY are not implemented for window functions"
-                )
-            }
-            (Body::Aggregate(_) | Body::Window(_), Some(window)) => {
-                self.window(expr, filter, window)
-            }
-            _ if is_plain => Ok(expr),
-            _ => fail!(
-                WRONG_OBJECT_TYPE,
-                "{name} is not an aggregate or window function"
-            ),
+            (_, None) => Ok(expr),
         }
     }
 
     /// Binds what looks like a function but has rules of its own.
-    fn construct(&mut self, name: &str, nodes: &'a [Node]) -> Result<Option<Expr>> {
+    fn special_form(&mut self, name: &str, nodes: &'a [Node]) -> Result<Option<Expr>> {
         Ok(Some(match (name, nodes) {
-            ("coalesce" | "greatest" | "least", [_, ..]) => {
-                let mut operands = self.expressions(nodes)?;
-                let (kind, modifier) =
-                    self.unify(operands.iter_mut().collect(), &name.to_ascii_uppercase())?;
-                if name != "coalesce" {
-                    require_comparable(&operands)?;
-                    return Ok(Some(Expr {
-                        modifier,
-                        ..self.function(name, operands)?
-                    }));
-                }
-
-                operands
-                    .iter()
-                    .try_for_each(|operand| forbid_rows(operand, "COALESCE"))?;
-                Expr {
-                    modifier,
-                    ..Expr::new(Op::Coalesce, operands, kind)
-                }
-            }
+            ("coalesce", [_, ..]) => self.coalesce(nodes)?,
+            ("greatest" | "least", [_, ..]) => self.greatest_or_least(name, nodes)?,
             ("nullif", [_, _]) => self.null_if(nodes)?,
-            ("grouping", [_, ..]) if nodes.len() < 32 => {
+            ("grouping", [_, ..]) if nodes.len() <= MAX_GROUPING_ARGUMENTS => {
                 Expr::new(Op::Grouping, self.expressions(nodes)?, Type::Int4)
             }
-            (_, [only]) if let Some(kind) = Type::from_name(name) => self.cast(only, kind, -1)?,
+
+            // A call such as `int4(x)` is a cast.
+            (_, [only]) if let Some(kind) = Type::from_name(name) => {
+                self.cast(only, kind, NO_MODIFIER)?
+            }
             _ => return Ok(None),
         }))
     }
 
-    /// Looks in PostgreSQL's functions, then in those of the catalog, and then in those of persistent queries.
+    fn coalesce(&mut self, nodes: &'a [Node]) -> Result<Expr> {
+        let mut operands = self.expressions(nodes)?;
+        let (kind, modifier) = self.unify(operands.iter_mut().collect(), "COALESCE")?;
+        for operand in &operands {
+            forbid_rows(operand, "COALESCE")?;
+        }
+
+        Ok(Expr::new(Op::Coalesce, operands, kind).with_modifier(modifier))
+    }
+
+    fn greatest_or_least(&mut self, name: &str, nodes: &'a [Node]) -> Result<Expr> {
+        let mut operands = self.expressions(nodes)?;
+        let (_, modifier) =
+            self.unify(operands.iter_mut().collect(), &name.to_ascii_uppercase())?;
+        require_comparable(&operands)?;
+
+        Ok(self.function(name, operands)?.with_modifier(modifier))
+    }
+
+    /// Binds a call by name. Looks in PostgreSQL's functions, then in those of the catalog, and
+    /// then in those of persistent queries.
     pub(super) fn function(&mut self, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
         if arguments.len() > MAX_ARGUMENTS {
             fail!(
@@ -172,7 +144,8 @@ impl<'a> Binder<'a> {
         Ok((exprs, keys.iter().map(|key| key.direction).collect()))
     }
 
-    /// `operands` are the call and its filter.
+    /// Binds an aggregate without `OVER`. `operands` are the call and its filter, and `keys` those
+    /// of its `ORDER BY`.
     fn aggregate(
         &mut self,
         mut operands: Vec<Expr>,
@@ -189,8 +162,13 @@ impl<'a> Binder<'a> {
                 })
             };
             if let Some(key) = keys.iter().find(|key| !is_argument(key)) {
-                fail!(INVALID_COLUMN_REFERENCE @ key.at, "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list");
+                fail!(
+                    INVALID_COLUMN_REFERENCE @ key.at,
+                    "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument \
+                     list"
+                );
             }
+
             // PostgreSQL finds duplicates by sorting, and people rely on the order.
             if call.function().name != "count" {
                 keys.extend_from_slice(&call.operands);
@@ -204,7 +182,10 @@ impl<'a> Binder<'a> {
             forbid_aggregates(operand, "the arguments of an aggregate")?;
             forbid_rows(operand, "the arguments of an aggregate")?;
             if let Some(window) = operand.find(&Expr::is_window) {
-                fail!(GROUPING_ERROR @ window.at, "aggregate function calls cannot contain window function calls");
+                fail!(
+                    GROUPING_ERROR @ window.at,
+                    "aggregate function calls cannot contain window function calls"
+                );
             }
         }
 
@@ -212,7 +193,7 @@ impl<'a> Binder<'a> {
             operands,
             ..aggregate
         };
-        if aggregate.reads(&|_| true) && !aggregate.reads(&|slot| self.scope().has(slot)) {
+        if aggregate.reads_columns() && !aggregate.reads(&|slot| self.scope().has(slot)) {
             fail!(
                 FEATURE_NOT_SUPPORTED,
                 "an aggregate that reads only columns of an outer query is not supported"
@@ -220,4 +201,45 @@ impl<'a> Binder<'a> {
         }
         Ok(aggregate)
     }
+}
+
+/// Rejects clauses that do not fit the kind of function that `bound` calls.
+fn check_clauses(name: &str, call: &Call, bound: &Expr) -> Result<()> {
+    let function = bound.function();
+    if call.is_within_group && !function.is_ordered_set() {
+        fail!(WRONG_OBJECT_TYPE, "{name} cannot have WITHIN GROUP");
+    }
+    if !call.is_within_group && function.is_ordered_set() {
+        fail!(WRONG_OBJECT_TYPE, "{name} requires WITHIN GROUP");
+    }
+
+    match function.body {
+        Body::Aggregate(_) if bound.operands.is_empty() && !call.has_star => fail!(
+            WRONG_OBJECT_TYPE,
+            "{name} without arguments is written {name}(*)"
+        ),
+        Body::Window(_) if call.window.is_none() => fail!(
+            WRONG_OBJECT_TYPE,
+            "window function {name} requires an OVER clause"
+        ),
+        Body::Window(_) if call.filter.is_some() => fail!(
+            FEATURE_NOT_SUPPORTED,
+            "FILTER is not implemented for {name}"
+        ),
+        Body::Aggregate(_) | Body::Window(_) => {}
+        _ if call.is_plain() => {}
+        _ => fail!(
+            WRONG_OBJECT_TYPE,
+            "{name} is not an aggregate or window function"
+        ),
+    }
+
+    let is_sorted = call.is_distinct || !call.order.is_empty();
+    if is_sorted && call.window.is_some() {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "DISTINCT and ORDER BY are not implemented for window functions"
+        );
+    }
+    Ok(())
 }

@@ -11,7 +11,7 @@ use crate::{
     data::cast,
     error::fail,
     functions,
-    plan::{Comparison, Expr, Op},
+    plan::{Comparison, Expr, Op, Step},
     syntax::tree::{Form, Node, Quantifier, Query, SubqueryKind},
 };
 
@@ -43,23 +43,22 @@ fn comparison_type(left: Type, right: Type) -> Option<Type> {
 }
 
 impl<'a> Binder<'a> {
+    /// Binds an operator from its syntax. Only a row can be compared with a subquery of several
+    /// columns.
     pub(super) fn operation(&mut self, operator: &str, nodes: &'a [Node]) -> Result<Expr> {
-        if let [
-            row @ Node {
-                form: Form::Row, ..
-            },
-            Node {
-                form: Form::Subquery(SubqueryKind::Scalar, query),
-                ..
-            },
-        ] = nodes
+        if let [row, right] = nodes
+            && let Form::Row = row.form
+            && let Form::Subquery(SubqueryKind::Scalar, query) = &right.form
         {
             return self.compare_with_query(operator, row, query, SubqueryKind::Scalar);
         }
+
         let operands = self.expressions(nodes)?;
         self.operator(operator, operands)
     }
 
+    /// Applies an operator to bound operands. Comparisons are built in for all types, and other
+    /// operators are functions.
     pub(super) fn operator(&mut self, operator: &str, mut operands: Vec<Expr>) -> Result<Expr> {
         let (Some(comparison), [left, right]) =
             (Comparison::parse(operator), operands.as_mut_slice())
@@ -68,18 +67,14 @@ impl<'a> Binder<'a> {
         };
 
         self.make_comparable(operator, left, right)?;
-        let are_rows = matches!((&left.op, &right.op), (Op::Row(_), Op::Row(_)));
-        Ok(Expr::new(
-            if are_rows {
-                Op::CompareRows(comparison)
-            } else {
-                Op::Compare(comparison)
-            },
-            operands,
-            Type::Bool,
-        ))
+        let op = match (&left.op, &right.op) {
+            (Op::Row(_), Op::Row(_)) => Op::CompareRows(comparison),
+            _ => Op::Compare(comparison),
+        };
+        Ok(Expr::new(op, operands, Type::Bool))
     }
 
+    /// Casts both sides to the type in which they are compared, and rows field by field.
     fn make_comparable(&mut self, operator: &str, left: &mut Expr, right: &mut Expr) -> Result<()> {
         if let (Op::Row(_), Op::Row(_)) = (&left.op, &right.op) {
             if left.operands.len() != right.operands.len() {
@@ -95,6 +90,7 @@ impl<'a> Binder<'a> {
         if has_records(left.kind) && left.kind == right.kind {
             require_similar(self.common_record(&[left.modifier, right.modifier]))?;
         }
+
         let kind = comparison_type(left.kind, right.kind)
             .ok_or_else(|| undefined(operator, &[left.kind, right.kind]))?;
         for side in [left, right] {
@@ -107,6 +103,7 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
+    /// Binds `value OPERATOR ANY (...)` or `ALL (...)`, over an array or a subquery.
     pub(super) fn quantified(
         &mut self,
         operator: &str,
@@ -145,16 +142,10 @@ impl<'a> Binder<'a> {
             ),
         };
 
-        let mut test = self.operator(
-            operator,
-            vec![
-                value,
-                Expr {
-                    modifier: array.modifier,
-                    ..Expr::constant(Value::Null, element)
-                },
-            ],
-        )?;
+        // A NULL stands in for an element while the operator is resolved.
+        let placeholder = Expr::constant(Value::Null, element).with_modifier(array.modifier);
+        let mut test = self.operator(operator, vec![value, placeholder])?;
+
         self.coerce(&mut array, array_of(test.operands[1].kind)?)?;
         test.operands[1] = array;
         Ok(test)
@@ -179,14 +170,14 @@ impl<'a> Binder<'a> {
             _ => fail!(SYNTAX_ERROR, "subquery must return only one column"),
         };
 
+        // The second operand moves into the subquery, together with any casts that it gets here.
         let mut test = self.operator(operator, vec![value, row])?;
         let row = test.operands.remove(1);
+
+        // Duplicates cannot change the result of a comparison, and would only take memory.
         let mut plan = relation.plan;
         if kind == SubqueryKind::Array && Comparison::parse(operator).is_some() {
-            plan = plan.then(
-                crate::plan::Step::Distinct,
-                super::references(&relation.columns),
-            );
+            plan = plan.then(Step::Distinct, super::references(&relation.columns));
         }
 
         test.operands.push(self.subquery_of(kind, plan, row)?);
@@ -199,6 +190,8 @@ impl<'a> Binder<'a> {
         subject: Expr,
         body: &mut dyn FnMut(&mut Self, &Expr) -> Result<Expr>,
     ) -> Result<Expr> {
+        // These are copied instead. A bare column can then bound a scan, and a literal can take the
+        // type of each use.
         if matches!(
             subject.op,
             Op::Column(_) | Op::Constant(_) | Op::Parameter(_) | Op::Row(_)
@@ -208,6 +201,7 @@ impl<'a> Binder<'a> {
             }
             return body(self, &subject);
         }
+
         let body = body(self, &subject.stand_in(Op::Subject))?;
         let result = body.stand_in(Op::WithSubject);
         Ok(Expr {
@@ -226,6 +220,7 @@ impl<'a> Binder<'a> {
         self.operator(operator, operands)
     }
 
+    /// Binds `x BETWEEN a AND b` as `x >= a AND x <= b`. `SYMMETRIC` also accepts swapped bounds.
     pub(super) fn between(&mut self, nodes: &'a [Node], is_symmetric: bool) -> Result<Expr> {
         let subject = self.expression(&nodes[0])?;
         self.with_subject(subject, &mut |binder, subject| {
@@ -237,6 +232,7 @@ impl<'a> Binder<'a> {
                 }
                 Ok(Expr::new(Op::And, sides, Type::Bool))
             };
+
             let ascending = range([">=", "<="])?;
             Ok(if is_symmetric {
                 Expr::new(Op::Or, vec![ascending, range(["<=", ">="])?], Type::Bool)
@@ -246,14 +242,16 @@ impl<'a> Binder<'a> {
         })
     }
 
-    /// Constants with a common type become one array. Each other item is a comparison of its own.
+    /// Binds `x IN (a, b, ...)`. Constants with a common type become one array. Each other item is
+    /// a comparison of its own.
     pub(super) fn in_list(&mut self, nodes: &'a [Node]) -> Result<Expr> {
         let subject = self.expression(&nodes[0])?;
         self.with_subject(subject, &mut |binder, subject| {
             let (mut items, mut constants): (Vec<_>, Vec<_>) = binder
                 .expressions(&nodes[1..])?
                 .into_iter()
-                .partition(|item| item.reads(&|_| true));
+                .partition(|item| item.reads_columns());
+
             let mut tests = Vec::new();
             if constants.len() > 1
                 && let Ok(kind) =
@@ -288,13 +286,15 @@ impl<'a> Binder<'a> {
         })
     }
 
+    /// Binds `NULLIF(a, b)` as `CASE WHEN a = b THEN NULL ELSE a END`.
     pub(super) fn null_if(&mut self, nodes: &'a [Node]) -> Result<Expr> {
         let subject = self.expression(&nodes[0])?;
         self.with_subject(subject, &mut |binder, subject| {
             let other = binder.expression(&nodes[1])?;
             let test = binder.compare_subject(subject, "=", other)?;
 
-            // PostgreSQL has operators for mixed operands of these types, so the first is not converted.
+            // PostgreSQL has operators for mixed operands of these types, so the first is not
+            // converted.
             let compared = &test.operands[0];
             let is_kept = compared.kind.is_integer()
                 || matches!(
@@ -306,6 +306,7 @@ impl<'a> Binder<'a> {
             } else {
                 compared
             })?;
+
             let case = result.stand_in(Op::Case);
             Ok(Expr {
                 operands: vec![test, result.stand_in(Op::Constant(Value::Null)), result],

@@ -1,61 +1,45 @@
 //! Binds expressions.
-use super::{Binder, MAX_DEPTH, Parameter, Relation, coercion::array_of, outer_references, scope};
+use super::{
+    Binder, MAX_DEPTH, Parameter, Relation,
+    coercion::array_of,
+    outer_references,
+    placement::{forbid_aggregates, forbid_rows, forbid_windows},
+    scope,
+};
 use crate::{
     Result, Type, Value,
-    data::numeric,
+    data::{NO_MODIFIER, numeric},
     error::fail,
     plan::{Expr, Op, Plan, Step, Usage},
     syntax::tree::{Form, Node, SubqueryKind},
 };
 
-pub(super) fn forbid_aggregates(expr: &Expr, place: &str) -> Result<()> {
-    let Some(found) = expr.find(&Expr::is_aggregate) else {
-        return Ok(());
-    };
-    fail!(GROUPING_ERROR @ found.at, "aggregate functions are not allowed in {place}")
-}
-
-pub(super) fn forbid_windows(expr: &Expr, place: &str) -> Result<()> {
-    let Some(found) = expr.find(&Expr::is_window) else {
-        return Ok(());
-    };
-    fail!(WINDOWING_ERROR @ found.at, "window functions are not allowed in {place}")
-}
-
-pub(super) fn forbid_rows(expr: &Expr, place: &str) -> Result<()> {
-    let Some(found) = expr.find(&Expr::returns_rows) else {
-        return Ok(());
-    };
-    fail!(FEATURE_NOT_SUPPORTED @ found.at, "set-returning functions are not allowed in {place}")
-}
-
 impl<'a> Binder<'a> {
+    /// Binds any expression. An error without a position gets that of the node.
     pub(super) fn expression(&mut self, node: &'a Node) -> Result<Expr> {
         if self.depth == MAX_DEPTH {
-            fail!(STATEMENT_TOO_COMPLEX @ node.at, "the statement is nested more than {MAX_DEPTH} levels deep");
+            fail!(
+                STATEMENT_TOO_COMPLEX @ node.at,
+                "the statement is nested more than {MAX_DEPTH} levels deep"
+            );
         }
-        self.depth += 1;
 
+        self.depth += 1;
         let result = self.count_expressions(1).and_then(|()| self.form(node));
         self.depth -= 1;
-        if let Ok(Expr {
-            op: Op::Constant(value @ Value::Numeric(_)),
-            ..
-        }) = &result
-        {
+        let mut expr = result.map_err(|error| error.at(node.at))?;
+
+        if let Op::Constant(value @ Value::Numeric(_)) = &expr.op {
             self.count_literal(value)?;
         }
 
-        match result {
-            Ok(expr) => Ok(Expr {
-                at: node
-                    .operands
-                    .first()
-                    .map_or(node.at, |first| first.at.min(node.at)),
-                ..expr
-            }),
-            Err(error) => Err(error.at(node.at)),
-        }
+        // An infix node has the position of its operator, but the expression begins at its left
+        // operand.
+        expr.at = node
+            .operands
+            .first()
+            .map_or(node.at, |first| first.at.min(node.at));
+        Ok(expr)
     }
 
     pub(super) fn expressions(&mut self, nodes: &'a [Node]) -> Result<Vec<Expr>> {
@@ -71,19 +55,24 @@ impl<'a> Binder<'a> {
         let expr = self.expression(node)?;
         forbid_aggregates(&expr, clause)?;
         forbid_windows(&expr, clause)?;
-        forbid_rows(&expr, clause).map(|()| expr)
+        forbid_rows(&expr, clause)?;
+        Ok(expr)
     }
 
     pub(super) fn condition(&mut self, node: &'a Node, clause: &str) -> Result<Expr> {
         let mut expr = self.scalar(node, clause)?;
-        self.require(&mut expr, Type::Bool, clause).map(|()| expr)
+        self.require(&mut expr, Type::Bool, clause)?;
+        Ok(expr)
     }
 
     /// Binds a count or a distance, which must not read the rows of its query.
     pub(super) fn offset_expression(&mut self, node: &'a Node, clause: &str) -> Result<Expr> {
         let expr = self.scalar(node, clause)?;
         if expr.reads(&|slot| self.scope().has(slot)) {
-            fail!(INVALID_COLUMN_REFERENCE @ expr.at, "argument of {clause} must not contain variables");
+            fail!(
+                INVALID_COLUMN_REFERENCE @ expr.at,
+                "argument of {clause} must not contain variables"
+            );
         }
         Ok(expr)
     }
@@ -132,19 +121,18 @@ impl<'a> Binder<'a> {
 
     fn parameter(&mut self, index: usize) -> Expr {
         if index >= self.parameters.len() {
-            self.parameters.resize(
-                index + 1,
-                Parameter {
-                    kind: Type::Unknown,
-                    untyped_uses: 0,
-                },
-            );
+            self.parameters
+                .resize(index + 1, Parameter::new(Type::Unknown));
         }
+
         let parameter = &mut self.parameters[index];
-        parameter.untyped_uses += usize::from(parameter.kind == Type::Unknown);
+        if parameter.kind == Type::Unknown {
+            parameter.untyped_uses += 1;
+        }
         Expr::new(Op::Parameter(index), Vec::new(), parameter.kind)
     }
 
+    /// Binds an operation whose operands must be boolean. `word` names it in errors.
     fn logical(&mut self, op: Op, nodes: &'a [Node], word: &str) -> Result<Expr> {
         let mut operands = Vec::with_capacity(nodes.len());
         for node in nodes {
@@ -155,17 +143,19 @@ impl<'a> Binder<'a> {
         Ok(Expr::new(op, operands, Type::Bool))
     }
 
+    /// Binds `ROW(...)`, whose fields are named `f1`, `f2` and so on.
     fn row(&mut self, nodes: &'a [Node]) -> Result<Expr> {
         let mut fields = Vec::new();
         for node in nodes {
             match self.star(node)? {
                 Some(mut columns) => {
-                    self.count_expressions(columns.len())
-                        .map(|()| fields.append(&mut columns))?;
+                    self.count_expressions(columns.len())?;
+                    fields.append(&mut columns);
                 }
                 None => fields.push((String::new(), self.expression(node)?)),
             }
         }
+
         for (index, (name, _)) in fields.iter_mut().enumerate() {
             *name = format!("f{}", index + 1);
         }
@@ -188,6 +178,7 @@ impl<'a> Binder<'a> {
         }
     }
 
+    /// Binds `CASE x WHEN ...`, in which each branch compares `x` with a value.
     fn simple_case(&mut self, nodes: &'a [Node]) -> Result<Expr> {
         let mut subject = self.expression(&nodes[0])?;
         if subject.kind == Type::Unknown {
@@ -198,6 +189,7 @@ impl<'a> Binder<'a> {
         })
     }
 
+    /// Binds the branches of a `CASE`: pairs of a condition and a result, and then the default.
     fn case(&mut self, subject: Option<&Expr>, nodes: &'a [Node]) -> Result<Expr> {
         let mut operands = Vec::new();
         for branch in nodes.chunks_exact(2) {
@@ -210,37 +202,35 @@ impl<'a> Binder<'a> {
         }
 
         let mut default = self.expression(&nodes[nodes.len() - 1])?;
-        let (kind, modifier) = self.unify(
-            std::iter::once(&mut default)
-                .chain(operands.iter_mut().skip(1).step_by(2))
-                .collect(),
-            "CASE",
-        )?;
+
+        // As in PostgreSQL, the default comes first when the common type is chosen.
+        let mut results = vec![&mut default];
+        results.extend(operands.iter_mut().skip(1).step_by(2));
+        let (kind, modifier) = self.unify(results, "CASE")?;
         operands.push(default);
 
-        let case = Expr {
-            modifier,
-            ..Expr::new(Op::Case, operands, kind)
-        };
-        forbid_rows(&case, "CASE").map(|()| case)
+        let case = Expr::new(Op::Case, operands, kind).with_modifier(modifier);
+        forbid_rows(&case, "CASE")?;
+        Ok(case)
     }
 
     pub(super) fn cast(&mut self, node: &'a Node, kind: Type, modifier: i32) -> Result<Expr> {
         let mut expr = match (&node.form, kind) {
+            // The cast gives the elements their type, so that `ARRAY[]::int[]` works.
             (Form::Array, Type::Array(element)) => self.array(&node.operands, Some(*element))?,
             _ => self.expression(node)?,
         };
         self.coerce(&mut expr, kind)?;
-        Ok(if expr.modifier == modifier {
-            expr
-        } else {
-            Expr {
-                modifier,
-                ..Expr::new(Op::Cast, vec![expr], kind)
-            }
-        })
+
+        if expr.modifier == modifier {
+            return Ok(expr);
+        }
+        // A second cast applies the length or the precision.
+        Ok(Expr::new(Op::Cast, vec![expr], kind).with_modifier(modifier))
     }
 
+    /// Checks the operand of `COLLATE`. All accepted collations sort alike, so it has no other
+    /// effect.
     fn collate(&mut self, node: &'a Node) -> Result<Expr> {
         let expr = self.expression(node)?;
         if expr.kind != Type::Unknown && !expr.kind.element().unwrap_or(expr.kind).is_string() {
@@ -253,6 +243,7 @@ impl<'a> Binder<'a> {
         Ok(expr)
     }
 
+    /// Binds `ARRAY[...]`. `element` is the type from a cast around it.
     fn array(&mut self, nodes: &'a [Node], element: Option<Type>) -> Result<Expr> {
         let mut items = self.expressions(nodes)?;
         let (element, modifier) = match element {
@@ -260,7 +251,7 @@ impl<'a> Binder<'a> {
                 items
                     .iter_mut()
                     .try_for_each(|item| self.coerce(item, element))?;
-                (element, -1)
+                (element, NO_MODIFIER)
             }
             _ if items.is_empty() => fail!(
                 INDETERMINATE_DATATYPE,
@@ -268,10 +259,7 @@ impl<'a> Binder<'a> {
             ),
             _ => self.unify(items.iter_mut().collect(), "ARRAY")?,
         };
-        Ok(Expr {
-            modifier,
-            ..Expr::new(Op::Array, items, array_of(element)?)
-        })
+        Ok(Expr::new(Op::Array, items, array_of(element)?).with_modifier(modifier))
     }
 
     fn subscript(&mut self, nodes: &'a [Node]) -> Result<Expr> {
@@ -288,10 +276,7 @@ impl<'a> Binder<'a> {
             );
         }
 
-        Ok(Expr {
-            modifier,
-            ..self.operator("[]", operands)?
-        })
+        Ok(self.operator("[]", operands)?.with_modifier(modifier))
     }
 
     fn subquery(&mut self, kind: SubqueryKind, relation: Relation, at: usize) -> Result<Expr> {
@@ -311,7 +296,8 @@ impl<'a> Binder<'a> {
         })
     }
 
-    /// Returns a subquery that computes a value for each row of a plan. It has the type of that value.
+    /// Returns a subquery that computes a value for each row of a plan. It has the type of that
+    /// value.
     pub(super) fn subquery_of(
         &mut self,
         kind: SubqueryKind,
@@ -327,6 +313,7 @@ impl<'a> Binder<'a> {
             operands: outer_references(&plan, value.at),
             ..value.stand_in(op)
         };
+
         let slot = self.new_slot()?;
         self.add_query(
             plan.then(Step::Project, vec![value]).writing(vec![slot]),
@@ -337,16 +324,17 @@ impl<'a> Binder<'a> {
     }
 }
 
+/// Returns a numeric literal in the first type that holds it: `int4`, `int8` or `numeric`.
 fn number(text: &str) -> Result<Expr> {
-    Ok(match text.parse::<i64>() {
-        Ok(number) => Expr::constant(
-            Value::Int(number),
-            if i32::try_from(number).is_ok() {
-                Type::Int4
-            } else {
-                Type::Int8
-            },
-        ),
-        Err(_) => Expr::constant(Value::numeric(numeric::parse(text)?), Type::Numeric),
-    })
+    let Ok(integer) = text.parse::<i64>() else {
+        let value = Value::numeric(numeric::parse(text)?);
+        return Ok(Expr::constant(value, Type::Numeric));
+    };
+
+    let kind = if i32::try_from(integer).is_ok() {
+        Type::Int4
+    } else {
+        Type::Int8
+    };
+    Ok(Expr::constant(Value::Int(integer), kind))
 }

@@ -1,21 +1,21 @@
-//! Binds `FROM`: tables, subqueries, functions and joins.
+//! Binds the items of `FROM`: tables, subqueries and functions.
 use super::{
-    Binder, Relation, column_of,
-    expression::{forbid_aggregates, forbid_rows, forbid_windows},
-    intern,
-    scope::{RangeVariable, Scope, find_column, rename},
-    select::column_name,
+    Binder, Relation, column_of, intern,
+    naming::column_name,
+    placement::check_in_from,
+    scope::{RangeVariable, Scope, rename},
     slots,
 };
 use crate::{
-    Column, Result, Type,
+    Result, Type,
     error::fail,
     plan::{Expr, Op, Plan, Step},
-    syntax::tree::{Form, FromItem, Join, JoinCondition, JoinKind, Node, Source},
+    syntax::tree::{Form, FromItem, JoinKind, Node, Source},
 };
 use std::sync::Arc;
 
 impl<'a> Binder<'a> {
+    /// Returns the cross join of all items, and the names that they provide.
     pub(super) fn from(&mut self, items: &'a [FromItem]) -> Result<(Plan, Scope)> {
         let mut joined = None;
         let mut scope = Scope::default();
@@ -30,18 +30,18 @@ impl<'a> Binder<'a> {
         Ok((joined.unwrap_or_default(), scope))
     }
 
-    /// `earlier` has the names that `LATERAL` makes visible.
-    fn item(&mut self, item: &'a FromItem, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
+    /// Binds one item and applies its alias. `earlier` has the names that `LATERAL` makes visible.
+    pub(super) fn item(&mut self, item: &'a FromItem, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
         let depth = self.scopes.len();
         let locate = |error: crate::Error| error.at(item.at);
-        if matches!(
-            item.source,
-            Source::Functions { .. }
-                | Source::Subquery {
-                    is_lateral: true,
-                    ..
-                }
-        ) {
+
+        let is_lateral = match item.source {
+            Source::Subquery { is_lateral, .. } => is_lateral,
+            // A function is lateral without the keyword.
+            Source::Functions { .. } => true,
+            Source::Table(_) | Source::Join(_) => false,
+        };
+        if is_lateral {
             let mut lateral = Scope::default();
             earlier
                 .iter()
@@ -71,6 +71,8 @@ impl<'a> Binder<'a> {
                 self.functions(calls, *has_ordinality, &variable.name)
                     .inspect(|relation| variable.is_scalar = relation.columns.len() == 1)
             }
+
+            // Without an alias, the tables inside a join keep their own names.
             Source::Join(join) if item.alias.is_none() => {
                 return self.join(join, earlier).map_err(locate);
             }
@@ -81,23 +83,23 @@ impl<'a> Binder<'a> {
         }
         .map_err(locate)?;
         self.scopes.truncate(depth);
+
         if let Some(alias) = &item.alias {
-            (variable.name, variable.schema) = (alias.name.clone(), None);
+            variable.name.clone_from(&alias.name);
+            variable.schema = None;
             rename(&mut columns, alias)?;
         }
 
-        Ok((
-            plan,
-            Scope {
-                columns: columns.clone(),
-                variables: vec![RangeVariable {
-                    columns,
-                    ..variable
-                }],
-            },
-        ))
+        variable.columns.clone_from(&columns);
+        let scope = Scope {
+            columns,
+            variables: vec![variable],
+        };
+        Ok((plan, scope))
     }
 
+    /// Binds a name as a common table, or else as a table of the catalog. Fills in what `variable`
+    /// needs to know of it.
     fn table(&mut self, path: &[String], variable: &mut RangeVariable) -> Result<Relation> {
         let (name, qualifier) = path.split_last().expect("a path has a name");
         variable.name.clone_from(name);
@@ -133,6 +135,8 @@ impl<'a> Binder<'a> {
         })
     }
 
+    /// Binds functions that run side by side. A function that returns records gives a column for
+    /// each field.
     fn functions(
         &mut self,
         nodes: &'a [Node],
@@ -150,9 +154,13 @@ impl<'a> Binder<'a> {
                     "this expression is not supported in FROM"
                 )
             };
-            written.push(self.new_slot()?);
-            let value = call.stand_in(Op::Column(written[written.len() - 1]));
-            match function.results[0].0 {
+
+            let slot = self.new_slot()?;
+            written.push(slot);
+
+            let value = call.stand_in(Op::Column(slot));
+            let (declared_name, _) = function.results[0];
+            match declared_name {
                 _ if call.kind == Type::Record => values.append(&mut self.all_fields(&value)?),
                 "" if calls.len() == 1 => values.push((alias.to_owned(), value)),
                 "" => values.push((function.name.clone(), value)),
@@ -174,19 +182,16 @@ impl<'a> Binder<'a> {
                 .map(|(name, value)| column_of(name, value))
                 .collect(),
         )?;
-        let plan = Plan::default().then(Step::Expand, calls).writing(written);
-        Ok(Relation {
-            plan: plan
-                .then(
-                    Step::Project,
-                    values.into_iter().map(|(_, value)| value).collect(),
-                )
-                .writing(slots(&columns)),
-            columns,
-        })
+        let values = values.into_iter().map(|(_, value)| value).collect();
+        let plan = Plan::default()
+            .then(Step::Expand, calls)
+            .writing(written)
+            .then(Step::Project, values)
+            .writing(slots(&columns));
+        Ok(Relation { plan, columns })
     }
 
-    /// `unnest` of several arrays is a call for each.
+    /// Binds the calls of one item. `unnest` of several arrays becomes a call for each.
     fn function_calls(&mut self, nodes: &'a [Node]) -> Result<Vec<Expr>> {
         let mut calls = Vec::new();
         for node in nodes {
@@ -202,126 +207,4 @@ impl<'a> Binder<'a> {
         }
         Ok(calls)
     }
-
-    fn join(&mut self, join: &'a Join, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
-        let (mut left, mut scope) = self.item(&join.left, earlier)?;
-        let (mut right, mut right_scope) =
-            self.item(&join.right, &[earlier, &[&scope]].concat())?;
-        if matches!(join.kind, JoinKind::Right | JoinKind::Full)
-            && right.outer_slots().iter().any(|slot| scope.has(*slot))
-        {
-            fail!(
-                INVALID_COLUMN_REFERENCE,
-                "the join must be INNER or LEFT for a LATERAL reference"
-            );
-        }
-
-        if matches!(join.kind, JoinKind::Right | JoinKind::Full) {
-            left = self.mark_presence(left, &mut scope)?;
-        }
-        if matches!(join.kind, JoinKind::Left | JoinKind::Full) {
-            right = self.mark_presence(right, &mut right_scope)?;
-        }
-
-        let mut plan = Plan::new(Step::Join(join.kind), vec![left, right], Vec::new());
-        let names = match &join.condition {
-            JoinCondition::On(condition) => {
-                scope.extend(right_scope)?;
-                self.scopes.push(scope);
-                plan.exprs.push(self.condition(condition, "JOIN/ON")?);
-                return Ok((plan, self.scopes.pop().unwrap_or_default()));
-            }
-            JoinCondition::Using(names) => names.clone(),
-            JoinCondition::Natural => {
-                let is_shared = |column: &&Column| {
-                    right_scope
-                        .columns
-                        .iter()
-                        .any(|other| other.column.name == column.name && !other.column.is_hidden)
-                };
-                let visible = scope
-                    .columns
-                    .iter()
-                    .map(|attribute| &attribute.column)
-                    .filter(|column| !column.is_hidden);
-                visible
-                    .filter(is_shared)
-                    .map(|column| column.name.clone())
-                    .collect()
-            }
-        };
-        self.join_using(plan, join.kind, &names, [scope, right_scope])
-    }
-
-    /// Each pair of columns becomes one, and these come first.
-    fn join_using(
-        &mut self,
-        mut plan: Plan,
-        kind: JoinKind,
-        names: &[String],
-        mut sides: [Scope; 2],
-    ) -> Result<(Plan, Scope)> {
-        let mut scope = Scope::default();
-        let mut computed = Vec::new();
-        let mut written = Vec::new();
-        for name in names {
-            if find_column(&scope.columns, name)?.is_some() {
-                fail!(
-                    DUPLICATE_COLUMN,
-                    "column name \"{name}\" appears more than once in USING clause"
-                );
-            }
-
-            let mut pair = Vec::new();
-            for (side, word) in sides.iter_mut().zip(["left", "right"]) {
-                let Some(attribute) = find_column(&side.columns, name)? else {
-                    fail!(
-                        UNDEFINED_COLUMN,
-                        "column \"{name}\" specified in USING clause does not exist in {word} table"
-                    )
-                };
-                pair.push(attribute.reference());
-                side.columns
-                    .retain(|attribute| attribute.column.name != *name);
-            }
-
-            let mut values = pair.clone();
-            let (common, modifier) = self.unify(values.iter_mut().collect(), "JOIN/USING")?;
-            plan.exprs.push(self.operator("=", pair)?);
-            let value = match kind {
-                JoinKind::Full => Expr {
-                    modifier,
-                    ..Expr::new(Op::Coalesce, values, common)
-                },
-                _ => values.remove((kind == JoinKind::Right).into()),
-            };
-
-            let mut attribute = self.new_attribute(column_of(name, &value))?;
-            if let Some(slot) = value.slot() {
-                attribute.slot = slot;
-            } else {
-                written.push(attribute.slot);
-                computed.push(value);
-            }
-            scope.columns.push(attribute);
-        }
-
-        sides.into_iter().try_for_each(|side| scope.extend(side))?;
-        Ok((
-            if computed.is_empty() {
-                plan
-            } else {
-                plan.then(Step::Project, computed).writing(written)
-            },
-            scope,
-        ))
-    }
-}
-
-pub(super) fn check_in_from(call: &Expr) -> Result<()> {
-    forbid_aggregates(call, "functions in FROM")?;
-    forbid_windows(call, "functions in FROM")?;
-    call.operands
-        .iter()
-        .try_for_each(|argument| forbid_rows(argument, "the arguments of functions in FROM"))
 }

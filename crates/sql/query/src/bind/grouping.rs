@@ -1,9 +1,11 @@
-//! Moves aggregates, window functions and functions that return rows out of expressions, into steps of their own.
+//! Moves aggregates, window functions and functions that return rows out of expressions, into steps
+//! of their own.
 use super::{
     Binder,
     coercion::require_comparable,
-    expression::{forbid_aggregates, forbid_windows},
     intern,
+    placement::{forbid_aggregates, forbid_windows},
+    scope::PRESENCE,
 };
 use crate::{
     Result, Type, Value,
@@ -18,8 +20,10 @@ struct Outputs {
     slots: Vec<Slot>,
 }
 
+/// The aggregation of one query, while its expressions are collected.
 struct Grouping {
     keys: Outputs,
+    /// The grouping sets, as indexes of `keys`. There is at least one.
     sets: Vec<Vec<usize>>,
     aggregates: Outputs,
 }
@@ -29,7 +33,8 @@ impl Binder<'_> {
     pub(super) fn group(
         &mut self,
         plan: Plan,
-        (keys, sets): (Vec<Expr>, &[Vec<usize>]),
+        keys: Vec<Expr>,
+        sets: &[Vec<usize>],
         mut having: Vec<Expr>,
         targets: &mut [Expr],
     ) -> Result<Plan> {
@@ -42,7 +47,31 @@ impl Binder<'_> {
             return Ok(plan);
         }
 
+        let mut grouping = self.new_grouping(keys, sets)?;
+        for expr in targets.iter_mut().chain(&mut having) {
+            self.rewrite_for_groups(expr, &mut grouping)?;
+        }
+
+        let Grouping {
+            keys: mut outputs,
+            sets,
+            aggregates,
+        } = grouping;
+        let plan = self.add_expansions(plan, &mut outputs.exprs)?;
+
+        let key_count = outputs.exprs.len();
+        outputs.exprs.extend(aggregates.exprs);
+        outputs.slots.extend(aggregates.slots);
+        Ok(plan
+            .then(Step::Aggregate { key_count, sets }, outputs.exprs)
+            .writing(outputs.slots)
+            .filtered(having))
+    }
+
+    /// Checks the keys, merges equal ones, and gives each a slot.
+    fn new_grouping(&mut self, keys: Vec<Expr>, sets: &[Vec<usize>]) -> Result<Grouping> {
         require_comparable(&keys)?;
+
         let mut distinct = Outputs::default();
         let mut numbers = Vec::new();
         for key in keys {
@@ -53,48 +82,32 @@ impl Binder<'_> {
 
         // A column keeps its slot, where subqueries expect it.
         for key in &distinct.exprs {
-            distinct.slots.push(
-                key.slot()
-                    .filter(|slot| self.scope().has(*slot))
-                    .map_or_else(|| self.new_slot(), Ok)?,
-            );
+            let slot = match key.slot() {
+                Some(slot) if self.scope().has(slot) => slot,
+                _ => self.new_slot()?,
+            };
+            distinct.slots.push(slot);
         }
 
         let mut sets: Vec<Vec<usize>> = sets
             .iter()
             .map(|set| set.iter().map(|key| numbers[*key]).collect())
             .collect();
-        sets.resize(sets.len().max(1), Vec::new());
+        if sets.is_empty() {
+            // Without `GROUP BY`, all rows form one group.
+            sets.push(Vec::new());
+        }
 
-        let mut grouping = Grouping {
+        Ok(Grouping {
             keys: distinct,
             sets,
             aggregates: Outputs::default(),
-        };
-        for expr in targets.iter_mut().chain(&mut having) {
-            self.read_groups(expr, &mut grouping)?;
-        }
-
-        let Grouping {
-            keys: Outputs {
-                mut exprs,
-                mut slots,
-            },
-            sets,
-            mut aggregates,
-        } = grouping;
-
-        let plan = self.add_expansions(plan, &mut exprs)?;
-        let key_count = exprs.len();
-        exprs.append(&mut aggregates.exprs);
-        slots.append(&mut aggregates.slots);
-        Ok(plan
-            .then(Step::Aggregate { key_count, sets }, exprs)
-            .writing(slots)
-            .filtered(having))
+        })
     }
 
-    fn read_groups(&mut self, expr: &mut Expr, grouping: &mut Grouping) -> Result<()> {
+    /// Rewrites an expression so that it reads the keys and the aggregates of a group, instead of
+    /// input rows.
+    fn rewrite_for_groups(&mut self, expr: &mut Expr, grouping: &mut Grouping) -> Result<()> {
         let key_number = |expr: &Expr| grouping.keys.exprs.iter().position(|key| key == expr);
         if let Some(number) = key_number(expr) {
             expr.replace(Op::Column(grouping.keys.slots[number]));
@@ -105,7 +118,10 @@ impl Binder<'_> {
             Op::Grouping => {
                 for operand in &mut expr.operands {
                     let Some(number) = key_number(operand) else {
-                        fail!(GROUPING_ERROR @ operand.at, "arguments to GROUPING must be grouping expressions")
+                        fail!(
+                            GROUPING_ERROR @ operand.at,
+                            "arguments to GROUPING must be grouping expressions"
+                        )
                     };
                     *operand = Expr::constant(Value::Int(number as i64), Type::Int4);
                 }
@@ -116,17 +132,19 @@ impl Binder<'_> {
                 self.add_dependent_key(expr, slot, grouping)
             }
             _ => {
-                // A constant inside an expression stays, even where a grouping set leaves an equal key out.
+                // A constant inside an expression stays, even where a grouping set leaves an equal
+                // key out.
                 let mut parts = expr
                     .operands
                     .iter_mut()
                     .filter(|operand| !matches!(operand.op, Op::Constant(_)));
-                parts.try_for_each(|operand| self.read_groups(operand, grouping))
+                parts.try_for_each(|operand| self.rewrite_for_groups(operand, grouping))
             }
         }
     }
 
-    /// A column need not be grouped if the primary key of its table is.
+    /// Adds a column that is not in `GROUP BY` to the keys. That is allowed only if the primary key
+    /// of its table is grouped.
     fn add_dependent_key(&self, column: &Expr, slot: Slot, grouping: &mut Grouping) -> Result<()> {
         let Grouping { keys, sets, .. } = grouping;
         let is_grouped = |slot: &Slot| {
@@ -135,19 +153,24 @@ impl Binder<'_> {
         };
         let owner = self.scope().owner(slot);
 
-        if !owner.is_some_and(|(table, _)| {
+        let is_determined = owner.is_some_and(|(table, _)| {
             !table.primary_key.is_empty() && table.primary_key.iter().all(is_grouped)
-        }) {
+        });
+        if !is_determined {
             let name = owner
                 .map(|(table, attribute)| {
                     format!(
                         " \"{}.{}\"",
                         table.name,
-                        attribute.column.name.replace('\0', "*")
+                        attribute.column.name.replace(PRESENCE, "*")
                     )
                 })
                 .unwrap_or_default();
-            fail!(GROUPING_ERROR @ column.at, "column{name} must appear in the GROUP BY clause or be used in an aggregate function");
+            fail!(
+                GROUPING_ERROR @ column.at,
+                "column{name} must appear in the GROUP BY clause or be used in an aggregate \
+                 function"
+            );
         }
 
         sets.iter_mut().for_each(|set| set.push(keys.slots.len()));
@@ -156,6 +179,7 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// Adds one step for each combination of partition and order that the targets use.
     pub(super) fn add_windows(&mut self, mut plan: Plan, targets: &mut [Expr]) -> Result<Plan> {
         while let Some(first) = targets
             .iter()
@@ -199,6 +223,7 @@ impl Binder<'_> {
         )
     }
 
+    /// Moves out the outermost parts that pass a test.
     fn move_all(
         &mut self,
         exprs: &mut [Expr],
@@ -207,15 +232,18 @@ impl Binder<'_> {
     ) -> Result<()> {
         for expr in exprs {
             if test(expr) {
-                self.move_out(expr, outputs)
+                self.move_out(expr, outputs)?;
             } else {
-                self.move_all(&mut expr.operands, test, outputs)
-            }?;
+                self.move_all(&mut expr.operands, test, outputs)?;
+            }
         }
         Ok(())
     }
 
+    /// Moves an expression into `outputs`, and leaves a reference to its slot. Equal expressions
+    /// share a slot.
     fn move_out(&mut self, expr: &mut Expr, outputs: &mut Outputs) -> Result<()> {
+        // The search below is linear, so it counts as work.
         self.count_expressions(outputs.exprs.len() / 10)?;
         if let Some(index) = outputs
             .exprs

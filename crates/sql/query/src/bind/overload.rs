@@ -1,4 +1,5 @@
-//! Chooses among the overloads of a function or an operator, by the steps of PostgreSQL's chapter on type conversion.
+//! Chooses among the overloads of a function or an operator, by the steps of PostgreSQL's chapter
+//! on type conversion.
 use super::{
     Binder,
     coercion::{array_of, common_type, kinds},
@@ -7,7 +8,7 @@ use super::{
 };
 use crate::{
     Column, Error, Result, Type,
-    data::cast,
+    data::{NO_MODIFIER, cast},
     error::{error, fail},
     functions::{Function, Pattern, is_operator},
     plan::{Expr, Op},
@@ -26,6 +27,7 @@ const SEARCHES: [&str; 7] = [
 ];
 
 impl Binder<'_> {
+    /// Chooses an overload, casts the arguments to its parameter types, and returns the call.
     pub(super) fn resolve(
         &mut self,
         name: &str,
@@ -34,6 +36,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let kinds = kinds(&arguments);
         let function = choose(name, overloads, &kinds)?;
+
         let element = element_type(function, &kinds).unwrap_or(Type::Text);
         let concrete = |pattern, given: Type| match pattern {
             Pattern::Exact(kind) => Ok(kind),
@@ -46,6 +49,7 @@ impl Binder<'_> {
         for (index, argument) in arguments.iter_mut().enumerate() {
             self.coerce(argument, concrete(function.parameter(index), kinds[index])?)?;
         }
+
         let mut columns = Vec::new();
         for (name, pattern) in &function.results {
             columns.push(Column::new(name, concrete(*pattern, Type::Unknown)?));
@@ -59,15 +63,13 @@ impl Binder<'_> {
             require_similar(record)?;
         }
 
+        // A function with several result columns returns a record of them.
         let (kind, modifier) = match columns.as_slice() {
             [only] if element == Type::Record && has_records(only.kind) => (only.kind, record),
-            [only] => (only.kind, -1),
+            [only] => (only.kind, NO_MODIFIER),
             _ => (Type::Record, intern(&mut self.records, columns) as i32),
         };
-        Ok(Expr {
-            modifier,
-            ..Expr::new(Op::Call(Arc::clone(function)), arguments, kind)
-        })
+        Ok(Expr::new(Op::Call(Arc::clone(function)), arguments, kind).with_modifier(modifier))
     }
 }
 
@@ -80,6 +82,7 @@ pub(super) fn undefined(name: &str, kinds: &[Type]) -> Error {
     .with_hint("Check the name, or cast the arguments to other types.")
 }
 
+/// Words an error about a call as PostgreSQL does, with an operator between its operands.
 fn describe(name: &str, kinds: &[Type], problem: &str) -> String {
     let mut words: Vec<_> = kinds.iter().map(Type::to_string).collect();
     if !is_operator(name) {
@@ -94,6 +97,7 @@ fn element_type(function: &Function, kinds: &[Type]) -> Option<Type> {
     if !function.takes(kinds.len()) {
         return None;
     }
+
     let mut elements = Vec::new();
     let mut has_array = false;
     for (index, kind) in kinds.iter().copied().enumerate() {
@@ -112,6 +116,7 @@ fn element_type(function: &Function, kinds: &[Type]) -> Option<Type> {
         .filter(|element| !(has_array && element.is_array()))
 }
 
+/// Narrows the overloads that accept the arguments rule by rule, until one is left.
 fn choose<'f>(
     name: &str,
     overloads: &'f [Arc<Function>],
@@ -121,61 +126,38 @@ fn choose<'f>(
         .iter()
         .filter(|function| element_type(function, kinds).is_some())
         .collect();
-    let declared = |function: &Function, index| {
-        if let Pattern::Exact(kind) = function.parameter(index) {
-            kind
-        } else {
-            Type::Void
-        }
-    };
 
-    let count = |function: &Function, test: &dyn Fn(Type, Type) -> bool| {
-        (0..kinds.len())
-            .filter(|index| test(kinds[*index], declared(function, *index)))
-            .count()
-    };
+    // The type that all typed arguments share, if there is one.
     let first_known = kinds.iter().copied().find(|kind| *kind != Type::Unknown);
     let only_known = first_known.filter(|first| {
         kinds
             .iter()
             .all(|kind| kind == first || *kind == Type::Unknown)
     });
+
+    // For an operator, a literal is first assumed to have the type of the other operand.
     if is_operator(name) {
         keep_best(&mut candidates, &|function| {
-            (count(function, &|_, wanted| Some(wanted) == only_known) == kinds.len()).into()
+            (0..kinds.len()).all(|index| Some(declared(function, index)) == only_known)
         });
     }
 
+    // The most exact matches win, and then the most casts to preferred types.
     keep_best(&mut candidates, &|function| {
-        count(function, &|given, wanted| given == wanted)
+        count_matches(function, kinds, |given, wanted| given == wanted)
     });
     keep_best(&mut candidates, &|function| {
-        count(function, &|given, wanted| {
+        count_matches(function, kinds, |given, wanted| {
             given == wanted || (wanted.is_preferred() && wanted.category() == given.category())
         })
     });
 
-    // A literal prefers strings. Otherwise all candidates must agree on its category.
-    for index in (0..kinds.len()).filter(|index| kinds[*index] == Type::Unknown) {
-        keep_best(&mut candidates, &|function| {
-            declared(function, index).is_string().into()
-        });
-        if candidates
-            .windows(2)
-            .any(|pair| declared(pair[0], index).category() != declared(pair[1], index).category())
-        {
-            break;
-        }
-        keep_best(&mut candidates, &|function| {
-            declared(function, index).is_preferred().into()
-        });
-    }
+    narrow_by_literals(&mut candidates, kinds);
 
+    // As a last resort, literals are assumed to have the type of the other arguments.
     if let Some(kind) = only_known {
         keep_best(&mut candidates, &|function| {
-            element_type(function, &vec![kind; kinds.len()])
-                .is_some()
-                .into()
+            element_type(function, &vec![kind; kinds.len()]).is_some()
         });
     }
 
@@ -190,7 +172,45 @@ fn choose<'f>(
     }
 }
 
-fn keep_best(candidates: &mut Vec<&Arc<Function>>, score: &dyn Fn(&Function) -> usize) {
+/// A literal prefers a string parameter. Otherwise all candidates must agree on its category, and
+/// that category's preferred type wins.
+fn narrow_by_literals(candidates: &mut Vec<&Arc<Function>>, kinds: &[Type]) {
+    for index in (0..kinds.len()).filter(|index| kinds[*index] == Type::Unknown) {
+        keep_best(candidates, &|function| {
+            declared(function, index).is_string()
+        });
+
+        let category = |function: &Function| declared(function, index).category();
+        if candidates
+            .windows(2)
+            .any(|pair| category(pair[0]) != category(pair[1]))
+        {
+            return;
+        }
+
+        keep_best(candidates, &|function| {
+            declared(function, index).is_preferred()
+        });
+    }
+}
+
+/// Returns the type of a parameter. A polymorphic one counts as `void`, which no rule prefers.
+fn declared(function: &Function, index: usize) -> Type {
+    match function.parameter(index) {
+        Pattern::Exact(kind) => kind,
+        _ => Type::Void,
+    }
+}
+
+/// Counts the arguments whose given and declared types pass a test.
+fn count_matches(function: &Function, kinds: &[Type], test: fn(Type, Type) -> bool) -> usize {
+    (0..kinds.len())
+        .filter(|index| test(kinds[*index], declared(function, *index)))
+        .count()
+}
+
+/// Keeps the candidates with the highest score. It never removes all of them.
+fn keep_best<Score: Ord>(candidates: &mut Vec<&Arc<Function>>, score: &dyn Fn(&Function) -> Score) {
     if candidates.len() > 1 {
         let best = candidates.iter().map(|function| score(function)).max();
         candidates.retain(|function| Some(score(function)) == best);

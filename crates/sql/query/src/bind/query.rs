@@ -15,6 +15,7 @@ use crate::{
 };
 
 impl<'a> Binder<'a> {
+    /// Binds a query. The scopes, common tables and named windows that it adds end with it.
     pub(super) fn query(&mut self, query: &'a Query) -> Result<Relation> {
         let scopes = self.scopes.len();
         let common_tables = self.common_tables.len();
@@ -34,6 +35,7 @@ impl<'a> Binder<'a> {
                 .set_operation(*operator, *keeps_duplicates, sides)
                 .and_then(|relation| self.sorted_result(relation, query)),
         };
+
         self.scopes.truncate(scopes);
         self.common_tables.truncate(common_tables);
         self.windows = windows;
@@ -54,6 +56,7 @@ impl<'a> Binder<'a> {
             }
         }
 
+        // The values are stored row after row, and each column gets the common type of its values.
         for index in 0..width {
             let (kind, modifier) = self.unify(
                 values.iter_mut().skip(index).step_by(width).collect(),
@@ -81,6 +84,7 @@ impl<'a> Binder<'a> {
         self.combine(operator, keeps_duplicates, sides)
     }
 
+    /// Applies a set operator to two bound queries.
     pub(super) fn combine(
         &mut self,
         operator: SetOperator,
@@ -108,6 +112,7 @@ impl<'a> Binder<'a> {
 
         let plan = match operator {
             SetOperator::Union => distinct(Plan::new(step, vec![left, right], Vec::new())),
+            // These steps pair rows one to one, so duplicates must go first.
             _ => Plan::new(step, vec![distinct(left), right], keys),
         };
         Ok(Relation { plan, columns })
@@ -145,11 +150,10 @@ impl<'a> Binder<'a> {
             })?);
         }
 
-        Ok((
-            [(left.plan, first), (right.plan, second)]
-                .map(|(plan, values)| plan.then(Step::Project, values).writing(slots(&columns))),
-            columns,
-        ))
+        let project =
+            |plan: Plan, values| plan.then(Step::Project, values).writing(slots(&columns));
+        let plans = [project(left.plan, first), project(right.plan, second)];
+        Ok((plans, columns))
     }
 
     /// Applies `ORDER BY` and `LIMIT` to a query that has no select list.
@@ -168,7 +172,10 @@ impl<'a> Binder<'a> {
 
         let order = self.order_by(query, &mut targets)?;
         if let Some(extra) = targets.exprs.get(targets.names.len()) {
-            fail!(FEATURE_NOT_SUPPORTED @ extra.at, "this ORDER BY can use only the names and numbers of result columns");
+            fail!(
+                FEATURE_NOT_SUPPORTED @ extra.at,
+                "this ORDER BY can use only the names and numbers of result columns"
+            );
         }
 
         let plan = self.limit(targets.sort(plan, &order), query, targets.pick(&order))?;
@@ -178,6 +185,7 @@ impl<'a> Binder<'a> {
         })
     }
 
+    /// Adds `LIMIT` and `OFFSET`, if the query has either. `WITH TIES` compares the sort keys.
     pub(super) fn limit(
         &mut self,
         plan: Plan,
@@ -187,6 +195,7 @@ impl<'a> Binder<'a> {
         if query.limit.is_none() && query.offset.is_none() {
             return Ok(plan);
         }
+
         let mut exprs = vec![
             self.row_count(query.limit.as_deref(), "LIMIT")?,
             self.row_count(query.offset.as_deref(), "OFFSET")?,
@@ -197,11 +206,13 @@ impl<'a> Binder<'a> {
         Ok(plan.then(Step::Limit, exprs))
     }
 
+    /// Binds a number of rows. An omitted one is NULL.
     pub(super) fn row_count(&mut self, node: Option<&'a Node>, clause: &str) -> Result<Expr> {
         let Some(node) = node else {
             return Ok(Expr::constant(Value::Null, Type::Int8));
         };
         let mut count = self.offset_expression(node, clause)?;
-        self.require(&mut count, Type::Int8, clause).map(|()| count)
+        self.require(&mut count, Type::Int8, clause)?;
+        Ok(count)
     }
 }

@@ -1,9 +1,11 @@
-//! Tracks whether records can be compared. The modifier of a record, or of an array of records, is the index of its field list.
+//! Tracks whether records can be compared. The modifier of a record, or of an array of records, is
+//! the index of its field list.
 use super::Binder;
-use crate::{Result, Type, error::fail};
+use crate::{Result, Type, data::NO_MODIFIER, error::fail};
 use std::collections::BTreeSet;
 
-/// The modifier of records whose field types differ from value to value. They can be shown, but not compared.
+/// The modifier of records whose field types differ from value to value. They can be shown, but not
+/// compared.
 pub(super) const DISSIMILAR: i32 = -2;
 
 pub(super) fn has_records(kind: Type) -> bool {
@@ -23,7 +25,7 @@ pub(super) fn require_similar(modifier: i32) -> Result<()> {
 impl Binder<'_> {
     /// Returns the modifier of a value that can be any of these records.
     pub(super) fn common_record(&self, modifiers: &[i32]) -> i32 {
-        let known = modifiers.iter().copied().max().unwrap_or(-1);
+        let known = modifiers.iter().copied().max().unwrap_or(NO_MODIFIER);
         if modifiers.iter().all(|modifier| *modifier == known) {
             known
         } else if modifiers
@@ -32,10 +34,12 @@ impl Binder<'_> {
         {
             DISSIMILAR
         } else {
-            -1
+            // The field types agree as far as they are known, but the names may not.
+            NO_MODIFIER
         }
     }
 
+    /// Whether two record types are known to differ in a field's type, at any depth.
     fn are_dissimilar(&self, left: i32, right: i32) -> bool {
         let mut pending = vec![[left, right]];
         let mut seen = BTreeSet::new();

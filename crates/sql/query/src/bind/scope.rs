@@ -1,30 +1,28 @@
 //! Finds the columns and tables that names refer to.
 use super::{Binder, column_of, intern, records::DISSIMILAR};
 use crate::{
-    Column, Result, Type, Value,
+    Column, Error, Result, Type, Value,
     error::{error, fail},
     plan::{Expr, Op, Plan, Slot, Step},
     syntax::tree::{Alias, Form, Node},
 };
 
 /// A column that is true unless an outer join has made it NULL. No query can name it.
-const PRESENCE: &str = "\0";
+pub(super) const PRESENCE: &str = "\0";
 
 /// A column of a relation in the query.
 #[derive(Clone)]
 pub(super) struct Attribute {
     pub column: Column,
     pub slot: Slot,
-    /// What a set operation takes for it: the slot with its position in the select list, or a literal without a type.
+    /// The expression that a set operation casts to the common type. It is the column with its
+    /// position in the query's text, or a literal that has no type yet.
     pub target: Option<Box<Expr>>,
 }
 
 impl Attribute {
     pub(super) fn reference(&self) -> Expr {
-        Expr {
-            modifier: self.column.modifier,
-            ..Expr::column(self.slot, self.column.kind)
-        }
+        Expr::column(self.slot, self.column.kind).with_modifier(self.column.modifier)
     }
 }
 
@@ -48,6 +46,7 @@ pub(super) struct Scope {
 }
 
 impl Scope {
+    /// Adds the names of another scope. Two tables may share a name only if their schemas differ.
     pub(super) fn extend(&mut self, mut other: Self) -> Result<()> {
         for new in other.variables.iter().filter(|new| !new.name.is_empty()) {
             let collides = |old: &RangeVariable| {
@@ -68,15 +67,15 @@ impl Scope {
         Ok(())
     }
 
+    /// Returns the item of `FROM` and the column that a slot belongs to.
     pub(super) fn owner(&self, slot: Slot) -> Option<(&RangeVariable, &Attribute)> {
         self.variables.iter().find_map(|variable| {
-            Some((
-                variable,
-                variable.columns.iter().find(|column| column.slot == slot)?,
-            ))
+            let column = variable.columns.iter().find(|column| column.slot == slot)?;
+            Some((variable, column))
         })
     }
 
+    /// Whether a slot belongs to this query, and not to an outer one.
     pub(super) fn has(&self, slot: Slot) -> bool {
         self.columns.iter().any(|column| column.slot == slot) || self.owner(slot).is_some()
     }
@@ -95,13 +94,19 @@ pub(super) fn find_column<'c>(
     }
 }
 
+/// Applies the column names of an alias such as `t(a, b)`.
 pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
     let mut visible = columns
         .iter_mut()
         .filter(|attribute| !attribute.column.is_hidden);
     for name in &alias.columns {
         let Some(attribute) = visible.next() else {
-            fail!(INVALID_COLUMN_REFERENCE @ alias.at, "\"{}\" has fewer than the {} columns specified", alias.name, alias.columns.len())
+            fail!(
+                INVALID_COLUMN_REFERENCE @ alias.at,
+                "\"{}\" has fewer than the {} columns specified",
+                alias.name,
+                alias.columns.len()
+            )
         };
         attribute.column.name.clone_from(name);
     }
@@ -109,12 +114,14 @@ pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
 }
 
 impl<'a> Binder<'a> {
+    /// Returns the scope of the innermost query.
     pub(super) fn scope(&self) -> &Scope {
         self.scopes
             .last()
             .expect("an expression is bound inside a scope")
     }
 
+    /// Finds an item of `FROM` by its name, from the innermost query outward.
     fn variable(&self, path: &[String]) -> Result<&RangeVariable> {
         let matches = |variable: &&RangeVariable| match path {
             [.., schema, name] => {
@@ -136,6 +143,8 @@ impl<'a> Binder<'a> {
         })
     }
 
+    /// Binds a name as a column, from the innermost query outward, or else as the whole row of a
+    /// table.
     pub(super) fn name(&mut self, path: &[String]) -> Result<Expr> {
         let (name, qualifier) = path.split_last().expect("a path has a name");
         if !qualifier.is_empty() {
@@ -159,21 +168,20 @@ impl<'a> Binder<'a> {
             };
         }
 
+        Err(self.undefined_column(name))
+    }
+
+    fn undefined_column(&self, name: &str) -> Error {
         let error = error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist");
-        Err(
-            match self
-                .scope()
-                .columns
-                .iter()
-                .find(|attribute| attribute.column.name.eq_ignore_ascii_case(name))
-            {
-                Some(similar) => error.with_hint(format!(
-                    "Write \"{}\": a name in double quotes is case-sensitive.",
-                    similar.column.name
-                )),
-                None => error,
-            },
-        )
+
+        let mut columns = self.scope().columns.iter();
+        match columns.find(|attribute| attribute.column.name.eq_ignore_ascii_case(name)) {
+            Some(similar) => error.with_hint(format!(
+                "Write \"{}\": a name in double quotes is case-sensitive.",
+                similar.column.name
+            )),
+            None => error,
+        }
     }
 
     /// The row of a table as a record. It is NULL where an outer join found no row.
@@ -182,7 +190,9 @@ impl<'a> Binder<'a> {
         let presence = find_column(columns, PRESENCE)?.map(Attribute::reference);
         let fields = visible(columns, 0);
         let row = self.record(fields)?;
-        // It is never a bare constructor, because NULL fields of whole rows are equal.
+
+        // The `CASE` is there even without an outer join. Bare constructors are compared field by
+        // field, where NULL is unknown, but NULL fields of whole rows are equal.
         let presence = presence.unwrap_or_else(|| Expr::constant(Value::Bool(true), Type::Bool));
         let case = row.stand_in(Op::Case);
         let null = row.stand_in(Op::Constant(Value::Null));
@@ -203,11 +213,10 @@ impl<'a> Binder<'a> {
                 variable.columns.push(presence.clone());
             }
         }
+
+        let present = Expr::constant(Value::Bool(true), Type::Bool);
         Ok(plan
-            .then(
-                Step::Project,
-                vec![Expr::constant(Value::Bool(true), Type::Bool)],
-            )
+            .then(Step::Project, vec![present])
             .writing(vec![presence.slot]))
     }
 
@@ -221,13 +230,10 @@ impl<'a> Binder<'a> {
                 let record = self.expression(operand)?;
                 self.all_fields(&record)?
             }
-            None if !path.is_empty() => visible(
-                &self
-                    .variable(path)
-                    .map_err(|error| error.at(node.at))?
-                    .columns,
-                node.at,
-            ),
+            None if !path.is_empty() => {
+                let variable = self.variable(path).map_err(|error| error.at(node.at))?;
+                visible(&variable.columns, node.at)
+            }
             None if self.scope().variables.is_empty() => {
                 fail!(SYNTAX_ERROR @ node.at, "SELECT * with no tables specified is not valid")
             }
@@ -235,40 +241,37 @@ impl<'a> Binder<'a> {
         }))
     }
 
+    /// Builds a record from named values, and registers its list of fields.
     pub(super) fn record(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr> {
         self.count_expressions(fields.len() + self.records.len() / 100)?;
         let modifier = if fields.iter().any(|(_, expr)| expr.modifier == DISSIMILAR) {
             DISSIMILAR
         } else {
-            intern(
-                &mut self.records,
-                fields
-                    .iter()
-                    .map(|(name, expr)| column_of(name, expr))
-                    .collect(),
-            ) as i32
+            let columns = fields.iter().map(|(name, expr)| column_of(name, expr));
+            intern(&mut self.records, columns.collect()) as i32
         };
 
         let (names, operands) = fields
             .into_iter()
             .map(|(name, expr)| (std::sync::Arc::from(name), expr))
             .unzip();
-        Ok(Expr {
-            modifier,
-            ..Expr::new(Op::Row(names), operands, Type::Record)
-        })
+        Ok(Expr::new(Op::Row(names), operands, Type::Record).with_modifier(modifier))
     }
 
     pub(super) fn fields_of(&self, record: &Expr) -> Result<&[Column]> {
         match self.records.get(record.modifier as usize) {
             Some(fields) if record.kind == Type::Record => Ok(fields),
             _ if record.kind == Type::Jsonb => {
-                fail!(WRONG_OBJECT_TYPE @ record.at, "a struct is jsonb here: write column ->> 'field'")
+                fail!(
+                    WRONG_OBJECT_TYPE @ record.at,
+                    "a struct is jsonb here: write column ->> 'field'"
+                )
             }
             _ => fail!(WRONG_OBJECT_TYPE @ record.at, "type {} has no known fields", record.kind),
         }
     }
 
+    /// Expands `(record).*` into the name and the value of each field.
     pub(super) fn all_fields(&mut self, record: &Expr) -> Result<Vec<(String, Expr)>> {
         self.count_expressions(self.fields_of(record)?.len() * record.size())?;
         let columns = self.fields_of(record)?.iter().enumerate();
@@ -279,25 +282,20 @@ impl<'a> Binder<'a> {
 }
 
 pub(super) fn field(record: Expr, index: usize, column: &Column) -> Expr {
-    Expr {
-        modifier: column.modifier,
-        ..Expr::new(Op::Field(index), vec![record], column.kind)
-    }
+    Expr::new(Op::Field(index), vec![record], column.kind).with_modifier(column.modifier)
 }
 
+/// Returns the name and the value of each column that `*` includes.
 pub(super) fn visible(columns: &[Attribute], at: usize) -> Vec<(String, Expr)> {
-    let columns = columns
-        .iter()
-        .filter(|attribute| !attribute.column.is_hidden);
-    columns
-        .map(|attribute| {
-            (
-                attribute.column.name.clone(),
-                Expr {
-                    at,
-                    ..attribute.reference()
-                },
-            )
-        })
-        .collect()
+    let mut visible = Vec::new();
+    for attribute in columns {
+        if !attribute.column.is_hidden {
+            let value = Expr {
+                at,
+                ..attribute.reference()
+            };
+            visible.push((attribute.column.name.clone(), value));
+        }
+    }
+    visible
 }

@@ -2,45 +2,49 @@
 use super::{
     Binder, Relation,
     coercion::{require_comparable, without_padding},
-    column_of,
-    expression::{forbid_rows, forbid_windows},
-    intern,
+    column_of, intern,
+    naming::column_name,
+    placement::{forbid_rows, forbid_windows},
     scope::{Attribute, find_column},
 };
 use crate::{
     Column, Result, Type,
     error::fail,
     plan::{Expr, Op, Plan, Slot, Slots, Step},
-    syntax::tree::{Body, Direction, Form, Node, Query, Select, SubqueryKind},
+    syntax::tree::{Direction, Form, Node, Query, Select},
 };
 
+/// PostgreSQL's limit for the length of a select list.
 const MAX_TARGETS: usize = 1664;
 
-/// The select list. Expressions after the last name are there only for `ORDER BY` and `DISTINCT ON`.
+/// The select list. Expressions after the last name are there only for `ORDER BY` and
+/// `DISTINCT ON`.
 pub(super) struct Targets {
     pub names: Vec<String>,
     pub exprs: Vec<Expr>,
 }
 
 /// The index of a target, and how it is sorted.
-type SortTarget = (usize, Direction);
+pub(super) struct SortTarget {
+    index: usize,
+    direction: Direction,
+}
 
 impl Targets {
+    /// Returns the expressions by which these keys compare rows.
     pub(super) fn pick(&self, keys: &[SortTarget]) -> Vec<Expr> {
         keys.iter()
-            .map(|(index, _)| without_padding(self.exprs[*index].clone()))
+            .map(|key| without_padding(self.exprs[key.index].clone()))
             .collect()
     }
 
     pub(super) fn sort(&self, plan: Plan, keys: &[SortTarget]) -> Plan {
         if keys.is_empty() {
-            plan
-        } else {
-            plan.then(
-                Step::Sort(keys.iter().map(|key| key.1).collect()),
-                self.pick(keys),
-            )
+            return plan;
         }
+
+        let directions = keys.iter().map(|key| key.direction).collect();
+        plan.then(Step::Sort(directions), self.pick(keys))
     }
 
     /// Returns the target that a node refers to by its name or its number.
@@ -61,7 +65,10 @@ impl Targets {
             }
             Form::Number(text) if let Ok(number) = text.parse::<i32>() => {
                 if !(1..=self.names.len() as i32).contains(&number) {
-                    fail!(INVALID_COLUMN_REFERENCE @ node.at, "{clause} position {number} is not in select list");
+                    fail!(
+                        INVALID_COLUMN_REFERENCE @ node.at,
+                        "{clause} position {number} is not in select list"
+                    );
                 }
                 Ok(Some(&self.exprs[number as usize - 1]))
             }
@@ -84,6 +91,7 @@ impl Targets {
 }
 
 impl<'a> Binder<'a> {
+    /// Binds all clauses, and then stacks their steps in the order in which SQL evaluates them.
     pub(super) fn select(&mut self, select: &'a Select, query: &'a Query) -> Result<Relation> {
         let first_slot = self.program.slot_count;
         let (mut plan, scope) = self.from(&select.from)?;
@@ -97,29 +105,13 @@ impl<'a> Binder<'a> {
 
         let having = self.having(select)?;
         let order = self.order_by(query, &mut targets)?;
-        let mut keys = Vec::<Expr>::new();
-        for node in &select.group_keys {
-            let is_input = matches!(&node.form, Form::Name(path) if !matches!(find_column(&self.scope().columns, &path[0]), Ok(None)));
-            keys.push(if is_input {
-                self.expression(node)
-            } else {
-                self.target_or_expression(node, &targets, "GROUP BY")
-            }?);
-        }
-
-        let repeats = |all: &[Expr], key: &Expr| all.iter().filter(|it| *it == key).count() > 1;
-        if select.grouping_sets.len() > 1
-            && let Some(key) = keys
-                .iter()
-                .find(|key| repeats(&keys, key) && repeats(&targets.exprs, key))
-        {
-            fail!(FEATURE_NOT_SUPPORTED @ key.at, "a key of grouping sets cannot be selected twice");
-        }
-
+        let keys = self.group_keys(select, &targets)?;
         let distinct = self.distinct(select, &order, &mut targets)?;
+
         plan = self.group(
             plan,
-            (keys, &select.grouping_sets),
+            keys,
+            &select.grouping_sets,
             having,
             &mut targets.exprs,
         )?;
@@ -130,6 +122,7 @@ impl<'a> Binder<'a> {
         let plan = match select.distinct.as_deref() {
             None => targets.sort(plan, &order),
             Some([]) => targets.sort(plan.then(Step::Distinct, targets.pick(&distinct)), &order),
+            // `DISTINCT ON` keeps the first row of each key, so the sort comes before it.
             Some(_) => targets
                 .sort(plan, &order)
                 .then(Step::Distinct, targets.pick(&distinct)),
@@ -140,6 +133,41 @@ impl<'a> Binder<'a> {
         })
     }
 
+    fn group_keys(&mut self, select: &'a Select, targets: &Targets) -> Result<Vec<Expr>> {
+        let mut keys = Vec::new();
+        for node in &select.group_keys {
+            // Unlike `ORDER BY`, `GROUP BY` prefers an input column to a result column of that
+            // name.
+            let key = if self.is_input_column(node) {
+                self.expression(node)?
+            } else {
+                self.target_or_expression(node, targets, "GROUP BY")?
+            };
+            keys.push(key);
+        }
+
+        let repeats = |all: &[Expr], key: &Expr| all.iter().filter(|it| *it == key).count() > 1;
+        if select.grouping_sets.len() > 1
+            && let Some(key) = keys
+                .iter()
+                .find(|key| repeats(&keys, key) && repeats(&targets.exprs, key))
+        {
+            fail!(
+                FEATURE_NOT_SUPPORTED @ key.at,
+                "a key of grouping sets cannot be selected twice"
+            );
+        }
+        Ok(keys)
+    }
+
+    /// An ambiguous name counts too, so that binding it reports the ambiguity.
+    fn is_input_column(&self, node: &Node) -> bool {
+        let Form::Name(path) = &node.form else {
+            return false;
+        };
+        !matches!(find_column(&self.scope().columns, &path[0]), Ok(None))
+    }
+
     fn targets(&mut self, select: &'a Select) -> Result<Targets> {
         let mut targets = Targets {
             names: Vec::new(),
@@ -148,14 +176,12 @@ impl<'a> Binder<'a> {
         for (node, label) in &select.targets {
             let columns = match self.star(node)? {
                 Some(columns) => columns,
-                None => vec![(
-                    label
-                        .as_deref()
-                        .unwrap_or_else(|| column_name(node))
-                        .to_owned(),
-                    self.expression(node)?,
-                )],
+                None => {
+                    let name = label.as_deref().unwrap_or_else(|| column_name(node));
+                    vec![(name.to_owned(), self.expression(node)?)]
+                }
             };
+
             for (name, expr) in columns {
                 targets.names.push(name);
                 targets.exprs.push(expr);
@@ -175,6 +201,7 @@ impl<'a> Binder<'a> {
         Ok(having)
     }
 
+    /// Binds a key, which may refer to a result column by its name or its number.
     fn target_or_expression(
         &mut self,
         node: &'a Node,
@@ -186,9 +213,11 @@ impl<'a> Binder<'a> {
             Some(target) => self.copy(target)?,
             None => self.expression(node)?,
         };
-        require_comparable(std::slice::from_ref(&expr)).map(|()| expr)
+        require_comparable(std::slice::from_ref(&expr))?;
+        Ok(expr)
     }
 
+    /// Binds `ORDER BY`. Keys that are not selected are added to the targets.
     pub(super) fn order_by(
         &mut self,
         query: &'a Query,
@@ -198,13 +227,17 @@ impl<'a> Binder<'a> {
         for key in &query.order {
             let expr = self.target_or_expression(&key.node, targets, "ORDER BY")?;
             let index = intern(&mut targets.exprs, expr);
-            if order.iter().all(|earlier| earlier.0 != index) {
-                order.push((index, key.direction));
+            if order.iter().all(|earlier| earlier.index != index) {
+                order.push(SortTarget {
+                    index,
+                    direction: key.direction,
+                });
             }
         }
         Ok(order)
     }
 
+    /// Returns the keys of `DISTINCT ON`, or all targets for a plain `DISTINCT`.
     fn distinct(
         &mut self,
         select: &'a Select,
@@ -217,20 +250,27 @@ impl<'a> Binder<'a> {
         let mut keys = Vec::new();
         for node in nodes {
             let expr = self.target_or_expression(node, targets, "DISTINCT ON")?;
-            intern(&mut keys, intern(&mut targets.exprs, expr));
+            let index = intern(&mut targets.exprs, expr);
+            intern(&mut keys, index);
         }
 
         if order
             .iter()
             .take(keys.len())
-            .any(|(index, _)| !keys.contains(index))
+            .any(|key| !keys.contains(&key.index))
         {
-            fail!(INVALID_COLUMN_REFERENCE @ nodes[0].at, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions");
+            fail!(
+                INVALID_COLUMN_REFERENCE @ nodes[0].at,
+                "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"
+            );
         }
 
         if nodes.is_empty() {
             if let Some(extra) = targets.exprs.get(targets.names.len()) {
-                fail!(INVALID_COLUMN_REFERENCE @ extra.at, "for SELECT DISTINCT, ORDER BY expressions must appear in select list");
+                fail!(
+                    INVALID_COLUMN_REFERENCE @ extra.at,
+                    "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
+                );
             }
             require_comparable(&targets.exprs)?;
             keys.extend(0..targets.exprs.len());
@@ -239,9 +279,9 @@ impl<'a> Binder<'a> {
         if !order.is_empty()
             && order
                 .iter()
-                .all(|key| targets.exprs[key.0].find(&Expr::returns_rows).is_none())
+                .all(|key| targets.exprs[key.index].find(&Expr::returns_rows).is_none())
         {
-            // PostgreSQL would run them after it has removed duplicates.
+            // PostgreSQL would run set-returning functions after it has removed duplicates.
             for (_, target) in targets
                 .exprs
                 .iter()
@@ -254,11 +294,15 @@ impl<'a> Binder<'a> {
 
         Ok(keys
             .into_iter()
-            .map(|index| (index, Direction::default()))
+            .map(|index| SortTarget {
+                index,
+                direction: Direction::default(),
+            })
             .collect())
     }
 
-    /// Computes the targets, and replaces them with their slots. A column of this query keeps its slot.
+    /// Computes the targets, and replaces them with their slots. A column of this query keeps its
+    /// slot.
     fn project(&mut self, plan: Plan, targets: &mut Targets, first_slot: Slot) -> Result<Relation> {
         let mut plan = plan.then(Step::Project, Vec::new());
         let mut columns = Vec::new();
@@ -269,6 +313,7 @@ impl<'a> Binder<'a> {
                 .and_then(|slot| self.scope().owner(slot)?.1.column.origin);
             let literal =
                 (expr.kind == Type::Unknown && expr.slot().is_none()).then(|| expr.clone());
+
             let slot = match expr.slot() {
                 Some(slot) if slot >= first_slot && kept.insert(slot) => slot,
                 _ => {
@@ -291,44 +336,5 @@ impl<'a> Binder<'a> {
             }
         }
         Ok(Relation { plan, columns })
-    }
-}
-
-/// The name of a column without a label.
-pub(super) fn column_name(node: &Node) -> &str {
-    own_name(node).unwrap_or_else(|| match &node.form {
-        Form::Cast(kind, _) => kind.base_name(),
-        Form::Case { .. } => "case",
-        Form::Subscript | Form::Slice | Form::Collate => column_name(&node.operands[0]),
-        _ => "?column?",
-    })
-}
-
-/// The name that a node keeps inside a cast.
-fn own_name(node: &Node) -> Option<&str> {
-    match &node.form {
-        Form::Name(path) => path.last().map(String::as_str),
-        Form::Field(name) => Some(name),
-        Form::Call(call) => Some(&call.name),
-        Form::Cast(..) | Form::Subscript | Form::Slice | Form::Collate => {
-            own_name(&node.operands[0])
-        }
-        Form::Case { .. } => own_name(node.operands.last()?),
-        Form::Row => Some("row"),
-        Form::Array | Form::Subquery(SubqueryKind::Array, _) => Some("array"),
-        Form::Subquery(SubqueryKind::Exists, _) => Some("exists"),
-        Form::Subquery(SubqueryKind::Scalar, query) => first_name(query),
-        _ => None,
-    }
-}
-
-fn first_name(query: &Query) -> Option<&str> {
-    match &query.body {
-        Body::Select(select) => select
-            .targets
-            .first()
-            .map(|(node, label)| label.as_deref().unwrap_or_else(|| column_name(node))),
-        Body::Values(_) => Some("column1"),
-        Body::SetOperation { sides, .. } => first_name(&sides[0]),
     }
 }

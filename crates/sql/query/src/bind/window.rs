@@ -2,7 +2,7 @@
 use super::{
     Binder,
     coercion::{require_comparable, without_padding},
-    expression::{forbid_rows, forbid_windows},
+    placement::{forbid_rows, forbid_windows},
 };
 use crate::{
     Result, Type, Value,
@@ -18,41 +18,58 @@ const DEFAULT_FRAME: Frame = Frame {
     exclusion: Exclusion::NoOthers,
 };
 
-/// Returns the partition keys and the sort keys of a window, and the window that has its frame.
-fn inherit<'a>(
-    window: &'a Window,
-    named: &'a [(String, Window)],
-) -> Result<(&'a [Node], &'a [SortKey], &'a Window)> {
+/// The clauses of a window, including the inherited ones.
+struct Clauses<'a> {
+    partition: &'a [Node],
+    order: &'a [SortKey],
+    /// The window whose frame applies.
+    frame_owner: &'a Window,
+}
+
+/// Combines a window with the named windows that it extends.
+fn inherit<'a>(window: &'a Window, named: &'a [(String, Window)]) -> Result<Clauses<'a>> {
     let Some(name) = &window.base else {
-        return Ok((&window.partition, &window.order, window));
+        return Ok(Clauses {
+            partition: &window.partition,
+            order: &window.order,
+            frame_owner: window,
+        });
     };
     let Some(index) = named.iter().position(|(known, _)| known == name) else {
         fail!(UNDEFINED_OBJECT @ window.at, "window \"{name}\" does not exist")
     };
 
-    let (partition, order, base) = inherit(&named[index].1, &named[..index])?;
+    // A named window can extend only earlier ones, which rules out cycles.
+    let (_, base) = &named[index];
+    let mut clauses = inherit(base, &named[..index])?;
+
     let has_order = !window.order.is_empty();
+    let inherits_frame = clauses.frame_owner.frame.is_some();
     if !window.partition.is_empty()
-        || (has_order && !order.is_empty())
-        || (base.frame.is_some() && (has_order || window.frame.is_some()))
+        || (has_order && !clauses.order.is_empty())
+        || (inherits_frame && (has_order || window.frame.is_some()))
     {
         fail!(WINDOWING_ERROR @ window.at, "cannot override the clauses of window \"{name}\"");
     }
 
-    Ok((
-        partition,
-        if has_order { &window.order } else { order },
-        if base.frame.is_some() { base } else { window },
-    ))
+    if has_order {
+        clauses.order = &window.order;
+    }
+    if !inherits_frame {
+        clauses.frame_owner = window;
+    }
+    Ok(clauses)
 }
 
 impl<'a> Binder<'a> {
+    /// Binds `call FILTER (...) OVER window`. [`Op::Window`] describes the operands of the result.
     pub(super) fn window(&mut self, call: Expr, filter: Expr, window: &'a Window) -> Result<Expr> {
         // Without the names, a window cannot refer to itself.
         let named = std::mem::take(&mut self.windows);
-        let (partition, order, window) = inherit(window, named)?;
-        let (mut keys, order) = self.sort_keys(order)?;
-        let partition = self.expressions(partition)?;
+        let clauses = inherit(window, named)?;
+        let window = clauses.frame_owner;
+        let (mut keys, order) = self.sort_keys(clauses.order)?;
+        let partition = self.expressions(clauses.partition)?;
         require_comparable(&partition)?;
 
         let frame = window.frame.unwrap_or(DEFAULT_FRAME);
@@ -65,10 +82,17 @@ impl<'a> Binder<'a> {
             operands.push(match (offset, frame.unit, keys.as_mut_slice()) {
                 (None, ..) => Expr::constant(Value::Null, Type::Int8),
                 (Some(offset), FrameUnit::Range, [key]) => {
-                    let operator = if (bound == FrameBound::Preceding) == order[0].is_descending { "+" } else { "-" };
+                    // In descending order, the preceding rows have greater keys.
+                    let is_greater = (bound == FrameBound::Preceding) == order[0].is_descending;
+                    let operator = if is_greater { "+" } else { "-" };
                     self.range_edge(key, operator, offset)?
                 }
-                (_, FrameUnit::Range, _) => fail!(WINDOWING_ERROR @ window.at, "RANGE with an offset requires exactly one ORDER BY column"),
+                (_, FrameUnit::Range, _) => {
+                    fail!(
+                        WINDOWING_ERROR @ window.at,
+                        "RANGE with an offset requires exactly one ORDER BY column"
+                    )
+                }
                 (Some(offset), ..) => self.row_count(Some(offset), "ROWS")?,
             });
         }
@@ -84,7 +108,8 @@ impl<'a> Binder<'a> {
         Ok(Expr { operands, ..expr })
     }
 
-    /// Returns the key plus or minus an offset. The key gets a type in which that neither overflows nor wraps.
+    /// Returns the key plus or minus an offset. The key gets a type in which that neither overflows
+    /// nor wraps.
     fn range_edge(&mut self, key: &mut Expr, operator: &str, offset: &'a Node) -> Result<Expr> {
         let mut offset = self.offset_expression(offset, "RANGE")?;
         let (key_kind, offset_kind) = match key.kind {
@@ -95,12 +120,20 @@ impl<'a> Binder<'a> {
             Type::TimestampTz => (Type::TimestampTz, Type::Interval),
             Type::Time | Type::Interval => (Type::Interval, Type::Interval),
             kind => {
-                fail!(FEATURE_NOT_SUPPORTED @ offset.at, "RANGE with an offset is not supported for column type {kind}")
+                fail!(
+                    FEATURE_NOT_SUPPORTED @ offset.at,
+                    "RANGE with an offset is not supported for column type {kind}"
+                )
             }
         };
 
         if !cast::is_implicit(offset.kind, offset_kind) {
-            fail!(FEATURE_NOT_SUPPORTED @ offset.at, "RANGE is not supported for column type {} and offset type {}", key.kind, offset.kind);
+            fail!(
+                FEATURE_NOT_SUPPORTED @ offset.at,
+                "RANGE is not supported for column type {} and offset type {}",
+                key.kind,
+                offset.kind
+            );
         }
         self.coerce(key, key_kind)?;
         self.coerce(&mut offset, offset_kind)?;

@@ -11,24 +11,21 @@ use crate::{
     syntax::tree::{Body, CommonTable, JoinKind, SetOperator},
 };
 
+/// A name that `WITH` has defined.
 pub(super) struct Definition {
     name: String,
     columns: Vec<Column>,
     content: Content,
 }
 
+/// What a reference to the name reads.
 enum Content {
     /// A recursive query, outside of its recursive term.
     Unavailable,
     /// A recursive query, inside of its recursive term.
-    WorkTable {
-        slot: Slot,
-        is_read: bool,
-    },
-    Query {
-        index: usize,
-        may_inline: bool,
-    },
+    WorkTable { slot: Slot, is_read: bool },
+    /// A finished query of the program. Only its first reference may inline it.
+    Query { index: usize, may_inline: bool },
 }
 
 fn plain_columns(attributes: &[Attribute]) -> Vec<Column> {
@@ -39,6 +36,7 @@ fn plain_columns(attributes: &[Attribute]) -> Vec<Column> {
 }
 
 impl<'a> Binder<'a> {
+    /// Binds the queries of a `WITH` clause in order, and makes their names visible.
     pub(super) fn with(&mut self, tables: &'a [CommonTable]) -> Result<()> {
         for (position, table) in tables.iter().enumerate() {
             let name = table.alias.name.clone();
@@ -51,6 +49,7 @@ impl<'a> Binder<'a> {
                 fail!(DUPLICATE_ALIAS @ at, "WITH query name \"{name}\" specified more than once");
             }
 
+            // With `RECURSIVE`, this name and the later ones already hide tables of the catalog.
             for later in tables[position..].iter().filter(|_| table.may_recurse) {
                 self.common_tables.push(Definition {
                     name: later.alias.name.clone(),
@@ -76,17 +75,20 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
+    /// Binds the query of a common table. A recursive one has the form `first UNION second`, where
+    /// only `second` may read the table itself.
+    ///
     /// `own` is the position of a recursive query's name in `common_tables`.
     fn definition(&mut self, table: &'a CommonTable, own: usize) -> Result<Relation> {
         let query = &table.query;
-        let (
-            true,
-            Body::SetOperation {
-                operator: SetOperator::Union,
-                keeps_duplicates,
-                sides,
-            },
-        ) = (table.may_recurse, &query.body)
+        if !table.may_recurse {
+            return self.query(query);
+        }
+        let Body::SetOperation {
+            operator: SetOperator::Union,
+            keeps_duplicates,
+            sides,
+        } = &query.body
         else {
             return self.query(query);
         };
@@ -105,6 +107,7 @@ impl<'a> Binder<'a> {
         if let Content::WorkTable { is_read: false, .. } =
             std::mem::replace(&mut self.common_tables[own].content, Content::Unavailable)
         {
+            // The query never reads itself, so it is an ordinary union.
             let union = self.combine(SetOperator::Union, *keeps_duplicates, [first, second])?;
             return self.sorted_result(union, query);
         }
@@ -118,19 +121,7 @@ impl<'a> Binder<'a> {
 
         check_recursive_term(&second.plan, slot)?;
         let (sides, columns) = self.align([first, second], "UNION")?;
-        for (first, Attribute { column, .. }) in
-            self.common_tables[own].columns.iter().zip(&columns)
-        {
-            if (first.kind, first.modifier) != (column.kind, column.modifier) {
-                fail!(
-                    DATATYPE_MISMATCH,
-                    "column \"{}\" has type {} in the non-recursive term but type {} overall",
-                    first.name,
-                    first.kind.format(first.modifier),
-                    column.kind
-                );
-            }
-        }
+        check_column_types(&self.common_tables[own].columns, &columns)?;
 
         let step = Step::Recursive {
             keeps_duplicates: *keeps_duplicates,
@@ -141,6 +132,7 @@ impl<'a> Binder<'a> {
         })
     }
 
+    /// Binds a reference to a common table. Returns `None` if `WITH` has not defined the name.
     pub(super) fn common_table(&mut self, name: &str) -> Result<Option<Relation>> {
         let Some(definition) = self
             .common_tables
@@ -154,7 +146,8 @@ impl<'a> Binder<'a> {
             Content::Unavailable | Content::WorkTable { is_read: true, .. } => {
                 fail!(
                     INVALID_RECURSION,
-                    "before its definition ends, query \"{name}\" can be read only once, after its own UNION"
+                    "before its definition ends, query \"{name}\" can be read only once, after \
+                     its own UNION"
                 )
             }
             Content::WorkTable { slot, is_read } => {
@@ -181,6 +174,22 @@ impl<'a> Binder<'a> {
     }
 }
 
+/// The recursive term was bound with the types of the first term, so the union must not widen them.
+fn check_column_types(first_term: &[Column], overall: &[Attribute]) -> Result<()> {
+    for (first, Attribute { column, .. }) in first_term.iter().zip(overall) {
+        if (first.kind, first.modifier) != (column.kind, column.modifier) {
+            fail!(
+                DATATYPE_MISMATCH,
+                "column \"{}\" has type {} in the non-recursive term but type {} overall",
+                first.name,
+                first.kind.format(first.modifier),
+                column.kind
+            );
+        }
+    }
+    Ok(())
+}
+
 /// Rejects the steps that would return rows although the work table has none.
 fn check_recursive_term(plan: &Plan, work_table: Slot) -> Result<()> {
     let forbidden = match plan.step {
@@ -202,7 +211,8 @@ fn check_recursive_term(plan: &Plan, work_table: Slot) -> Result<()> {
     {
         fail!(
             INVALID_RECURSION,
-            "a recursive reference must not appear within a subquery, an outer join, EXCEPT or an aggregation"
+            "a recursive reference must not appear within a subquery, an outer join, EXCEPT or \
+             an aggregation"
         );
     }
 

@@ -50,15 +50,25 @@ pub(crate) struct Date {
 
 impl Date {
     pub(crate) fn from_days(days: i64) -> Self {
+        // Until the last step, years begin in March and everything counts from 0.
         let cycle = (days + MARCH_EPOCH).div_euclid(CYCLE_DAYS);
-        let day = (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS);
-        let year = (day - day / 1460 + day / 36_524 - day / (CYCLE_DAYS - 1)) / 365;
-        let day = day - (365 * year + year / 4 - year / 100);
-        let month = (5 * day + 2) / 153;
+        let day_of_cycle = (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS);
+
+        // There is a leap day every 4 years, but not every 100, but again every 400.
+        let leap_days =
+            day_of_cycle / 1460 - day_of_cycle / 36_524 + day_of_cycle / (CYCLE_DAYS - 1);
+        let year = (day_of_cycle - leap_days) / 365;
+        let day_of_year = day_of_cycle - (365 * year + year / 4 - year / 100);
+
+        // From March on, the lengths of months repeat every 5 months, which have 153 days.
+        let month = (5 * day_of_year + 2) / 153;
+        let day = day_of_year - (153 * month + 2) / 5;
+
+        let is_january_or_february = month >= 10;
         Self {
-            year: cycle * 400 + year + i64::from(month >= 10),
+            year: cycle * 400 + year + i64::from(is_january_or_february),
             month: (month + 2) % 12 + 1,
-            day: day - (153 * month + 2) / 5 + 1,
+            day: day + 1,
         }
     }
 
@@ -80,12 +90,13 @@ impl Date {
 
 /// The first day of a month. Months outside of 1 to 12 are in other years.
 pub(crate) fn month_start(year: i64, month: i64) -> i64 {
+    // As in `Date::from_days`, the year begins in March.
     let year = year + (month - 3).div_euclid(12);
     let month = (month - 3).rem_euclid(12);
-    365 * year + year.div_euclid(4) - year.div_euclid(100)
-        + year.div_euclid(400)
-        + (153 * month + 2) / 5
-        - MARCH_EPOCH
+
+    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
+    let day_of_year = (153 * month + 2) / 5;
+    365 * year + leap_days + day_of_year - MARCH_EPOCH
 }
 
 pub(crate) fn month_length(year: i64, month: i64) -> i64 {
@@ -94,11 +105,13 @@ pub(crate) fn month_length(year: i64, month: i64) -> i64 {
 
 /// The days since Monday.
 pub(crate) fn weekday(days: i64) -> i64 {
+    // 1970-01-01 was a Thursday.
     (days + 3).rem_euclid(7)
 }
 
 /// The year and the week of ISO 8601.
 pub(crate) fn iso_week(days: i64) -> (i64, i64) {
+    // A week belongs to the year of its Thursday.
     let thursday = days - weekday(days) + 3;
     let year = Date::from_days(thursday).year;
     (year, (thursday - month_start(year, 1)) / 7 + 1)
@@ -118,6 +131,7 @@ pub(crate) fn timestamp(days: i64, micros: i64) -> Result<i64> {
         .ok_or_else(|| out_of_range("timestamp"))
 }
 
+/// Returns the date that is `days` after 1970-01-01, if it is within PostgreSQL's range.
 pub(crate) fn date(days: i64) -> Result<Value> {
     if (-JULIAN_EPOCH..month_start(5_874_898, 1)).contains(&days) {
         Ok(Value::Date(days as i32))
@@ -159,13 +173,11 @@ pub(crate) fn format_date(days: i64, time: &str) -> String {
 
 /// Formats a time of day or a duration, without its sign.
 pub(crate) fn format_time(micros: i64) -> String {
-    let [hours, minutes, seconds, fraction] = [
-        micros / HOUR,
-        micros / MINUTE % 60,
-        micros / SECOND % 60,
-        micros % SECOND,
-    ]
-    .map(i64::abs);
+    let hours = (micros / HOUR).abs();
+    let minutes = (micros / MINUTE % 60).abs();
+    let seconds = (micros / SECOND % 60).abs();
+    let fraction = (micros % SECOND).abs();
+
     let mut text = format!("{hours:02}:{minutes:02}:{seconds:02}.{fraction:06}");
     text.truncate(text.trim_end_matches('0').trim_end_matches('.').len());
     text
@@ -173,9 +185,15 @@ pub(crate) fn format_time(micros: i64) -> String {
 
 /// Formats an offset from UTC, without minutes and seconds that are zero.
 pub(crate) fn format_offset(micros: i64) -> String {
-    [
-        if micros < 0 { "-" } else { "+" },
-        format_time(micros).trim_end_matches(":00"),
-    ]
-    .concat()
+    let sign = if micros < 0 { "-" } else { "+" };
+    [sign, format_time(micros).trim_end_matches(":00")].concat()
+}
+
+/// Places a year of two digits between 1970 and 2069.
+pub(crate) fn full_year(year: i64) -> i64 {
+    match year {
+        ..70 => 2000 + year,
+        70..100 => 1900 + year,
+        _ => year,
+    }
 }

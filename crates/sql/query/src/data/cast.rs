@@ -1,6 +1,6 @@
 //! Which casts exist, and what they do.
 use super::{
-    Json, Type, Value, Zone,
+    Json, MODIFIER_OFFSET, Type, Value, Zone,
     calendar::{self, DAY},
     numeric::{self, Rounding},
 };
@@ -79,6 +79,7 @@ pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Resul
             micros
         }
     };
+
     Ok(match (value, to) {
         _ if keeps_value(from, to) => value.clone(),
         (Value::Text(text), Type::Int4) if from == Type::Char => {
@@ -110,6 +111,7 @@ pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Resul
             float(number, to, number.is_infinite(), number == 0.0)?
         }
         (Value::Float(number), Type::Numeric) => {
+            // PostgreSQL keeps only the 6 or 15 digits that a float is sure to have.
             let places = if from == Type::Float4 { 5 } else { 14 };
             Value::numeric(numeric::trim(&numeric::parse(&format!(
                 "{number:.places$e}"
@@ -141,6 +143,7 @@ pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Resul
         (Value::Timestamp(micros), _) => Value::Timestamp(zone.to_instant(*micros)),
         (Value::Time(_), _) => Value::Interval(value.as_interval()),
         (Value::Interval(interval), _) => Value::Time(interval.micros.rem_euclid(DAY)),
+        // An `oid` above the range of `int4` wraps around.
         (_, Type::Int4) if !from.is_integer() => Value::Int((value.as_int() as i32).into()),
         _ => integer(Some(value.as_int()), to)?,
     })
@@ -152,11 +155,12 @@ pub(crate) fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<
         let step = 10_i64.pow(6 - modifier.min(6) as u32);
         micros.saturating_add(micros.signum() * (step / 2)) / step * step
     };
+
     Ok(match &value {
         _ if modifier < 0 || calendar::is_infinite(&value) => value,
         Value::Numeric(number) => {
-            let precision = (modifier - 4) >> 16;
-            let scale = (modifier - 4) & 0xffff;
+            let precision = (modifier - MODIFIER_OFFSET) >> 16;
+            let scale = (modifier - MODIFIER_OFFSET) & 0xffff;
             let rounded = numeric::round(number, scale, Rounding::HalfUp)?;
             if rounded.precision() > precision as usize {
                 fail!(
@@ -168,7 +172,7 @@ pub(crate) fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<
             Value::numeric(rounded)
         }
         Value::Text(text) => {
-            let length = (modifier - 4) as usize;
+            let length = (modifier - MODIFIER_OFFSET) as usize;
             let padding = std::iter::repeat_n(' ', if kind == Type::Bpchar { length } else { 0 });
             text.chars()
                 .chain(padding)

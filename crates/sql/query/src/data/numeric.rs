@@ -52,12 +52,15 @@ pub(crate) fn round(number: &Decimal, scale: i32, rounding: Rounding) -> Result<
 pub(crate) fn add(left: &Decimal, right: &Decimal) -> Decimal {
     let scale = left.scale().max(right.scale());
     let shift = |number: &Decimal| (scale - number.scale()) as u32;
+
+    // Most numbers fit into 128 bits, which needs no allocation.
     let small = |number: &Decimal| {
         number
             .unscaled_i128()?
             .checked_mul(10_i128.checked_pow(shift(number))?)
     };
     let large = |number: &Decimal| number.unscaled().as_ref() * BigInt::from(10).pow(shift(number));
+
     match small(left)
         .zip(small(right))
         .and_then(|(left, right)| left.checked_add(right))
@@ -85,20 +88,18 @@ pub(crate) fn subtract(left: &Decimal, right: &Decimal) -> Decimal {
 
 pub(crate) fn multiply(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     let scale = left.scale() + right.scale();
-    bounded(
-        match left
-            .unscaled_i128()
-            .zip(right.unscaled_i128())
-            .and_then(|(left, right)| left.checked_mul(right))
-        {
-            Some(product) => Decimal::new(product, scale),
-            None => {
-                Decimal::from_bigint(left.unscaled().as_ref() * right.unscaled().as_ref(), scale)
-            }
-        },
-    )
+    let small_product = left
+        .unscaled_i128()
+        .zip(right.unscaled_i128())
+        .and_then(|(left, right)| left.checked_mul(right));
+
+    bounded(match small_product {
+        Some(product) => Decimal::new(product, scale),
+        None => Decimal::from_bigint(left.unscaled().as_ref() * right.unscaled().as_ref(), scale),
+    })
 }
 
+/// Divides with the scale that PostgreSQL chooses, from an estimate of the quotient's size.
 pub(crate) fn divide(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     let (left_weight, left_digit) = leading_digit(left);
     let (right_weight, right_digit) = leading_digit(right);
@@ -124,10 +125,8 @@ pub(crate) fn divide_to(
 }
 
 pub(crate) fn remainder(left: &Decimal, right: &Decimal) -> Result<Decimal> {
-    Ok(subtract(
-        left,
-        &multiply(&divide_to(left, right, 0, Rounding::Down)?, right)?,
-    ))
+    let quotient = divide_to(left, right, 0, Rounding::Down)?;
+    Ok(subtract(left, &multiply(&quotient, right)?))
 }
 
 /// Returns the square root of a number that is not negative.
@@ -186,7 +185,8 @@ pub(crate) fn trim(number: &Decimal) -> Decimal {
 
     let mut scale = number.scale();
     while scale > 0 && unscaled % 10 == 0 {
-        (unscaled, scale) = (unscaled / 10, scale - 1);
+        unscaled /= 10;
+        scale -= 1;
     }
     Decimal::new(unscaled, scale)
 }
@@ -201,6 +201,7 @@ pub(crate) fn heap_bytes(number: &Decimal) -> usize {
     digits.max(number.scale().unsigned_abs() as usize)
 }
 
+/// Rejects a result with more than [`MAX_DIGITS`] on either side of the point.
 fn bounded(number: Decimal) -> Result<Decimal> {
     if number.scale() > MAX_DIGITS
         || (number.unscaled_i128().is_none() && exponent(&number) >= MAX_DIGITS)

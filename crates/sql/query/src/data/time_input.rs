@@ -2,7 +2,7 @@
 use super::{
     Type, Value, Zone,
     calendar::{self, DAY, Date, HOUR, MINUTE, MONTHS, SECOND, WEEKDAYS},
-    interval::take,
+    interval_input::take,
 };
 use crate::{
     Result,
@@ -67,15 +67,12 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
         );
     }
 
-    let days = Date {
-        year: if fields.is_bc {
-            1 - date.year
-        } else {
-            date.year
-        },
-        ..date
-    }
-    .to_days()?;
+    let year = if fields.is_bc {
+        1 - date.year
+    } else {
+        date.year
+    };
+    let days = Date { year, ..date }.to_days()?;
 
     match kind {
         Type::Date => calendar::date(days),
@@ -86,6 +83,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
     }
 }
 
+/// The parts of a date and time, which may come in almost any order.
 #[derive(Default)]
 struct Fields<'a> {
     /// The numbers of the date, as they were written.
@@ -100,6 +98,7 @@ struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
+    /// Sorts the tokens of a text in lower case into fields. Returns `None` for invalid syntax.
     fn read(mut rest: &'a str) -> Option<Self> {
         let mut fields = Self::default();
         let digits = |rest: &mut &'a str| take(rest, |next| matches!(next, '0'..='9' | ':' | '.'));
@@ -113,11 +112,13 @@ impl<'a> Fields<'a> {
                         fields.time = Some(clock(time)?);
                     }
                     _ if has_date => return None,
+                    // The compact form `YYYYMMDD`.
                     date if date.len() == 8 && !date.contains('.') => {
                         fields.numbers.extend([&date[..4], &date[4..6], &date[6..]]);
                     }
                     date => fields.numbers.extend(date.splitn(3, '.')),
                 },
+                // After the date or the time, a sign begins an offset. Before, `-` is a separator.
                 '+' | '-'
                     if (has_date || fields.time.is_some())
                         && fields.offset.is_none()
@@ -125,10 +126,8 @@ impl<'a> Fields<'a> {
                 {
                     rest = &rest[1..];
                     let [hours, minutes, micros] = clock(digits(&mut rest))?;
-                    fields.offset = Some(
-                        (hours * HOUR + minutes * MINUTE + micros)
-                            * if first == '-' { -1 } else { 1 },
-                    );
+                    let sign = if first == '-' { -1 } else { 1 };
+                    fields.offset = Some(sign * (hours * HOUR + minutes * MINUTE + micros));
                 }
                 '-' | '/'
                     if !has_date
@@ -143,6 +142,8 @@ impl<'a> Fields<'a> {
         Some(fields)
     }
 
+    /// Reads a month, a weekday or a marker such as `pm`. Any other word begins the name of a time
+    /// zone.
     fn read_word(&mut self, rest: &mut &'a str) -> Option<()> {
         let start = *rest;
         let word = take(rest, char::is_alphabetic);
@@ -150,7 +151,7 @@ impl<'a> Fields<'a> {
             |name: &&str| name.eq_ignore_ascii_case(word) || name[..3].eq_ignore_ascii_case(word);
         match (word, MONTHS.iter().position(matches)) {
             (_, Some(month)) if self.named_month.is_none() => {
-                self.named_month = Some(month as i64 + 1)
+                self.named_month = Some(month as i64 + 1);
             }
             ("am" | "pm", _) => self.is_pm = Some(word == "pm"),
             ("bc", _) => self.is_bc = true,
@@ -165,6 +166,7 @@ impl<'a> Fields<'a> {
         Some(())
     }
 
+    /// Decides which numbers are the year, the month and the day. It does not check their ranges.
     fn date(&self) -> Option<Date> {
         let number = |text: &str| text.parse::<u32>().ok().map(i64::from);
         let (year, month, day) = match (self.numbers.as_slice(), self.named_month) {
@@ -178,7 +180,7 @@ impl<'a> Fields<'a> {
         let year = if year.len() > 2 || self.is_bc {
             number(year)?
         } else {
-            (number(year)? + 30) % 100 + 1970
+            calendar::full_year(number(year)?)
         };
         Some(Date {
             year,

@@ -1,7 +1,11 @@
 //! Groups rows in hash tables, one for each grouping set.
+//!
+//! Groups are numbered in the order of their first rows, and each aggregate keeps a state per
+//! number. The rows of an aggregate with `ORDER BY` are buffered, and added in order at the end.
 use super::{
     Execution, Rows,
-    memory::{KeyTable, Reservation, RowBuffer},
+    buffers::{KeyEntry, KeyTable, RowBuffer},
+    memory::Reservation,
 };
 use crate::{
     Result, Value,
@@ -29,8 +33,9 @@ struct Accumulator {
 }
 
 impl Groups {
-    fn number(&mut self, key: &[Value]) -> Result<usize> {
-        let (number, is_new) = if self.has_key.contains(&false) {
+    /// Returns the number of a key's group, and creates the group if it is new.
+    fn find_or_create(&mut self, key: &[Value]) -> Result<usize> {
+        let KeyEntry { number, is_new } = if self.has_key.contains(&false) {
             let masked = key
                 .iter()
                 .zip(&self.has_key)
@@ -43,11 +48,20 @@ impl Groups {
         if is_new {
             self.memory
                 .grow(self.accumulators.len() * size_of::<State>())?;
-            self.accumulators
-                .iter_mut()
-                .for_each(|accumulator| accumulator.states.push(State::default()));
+            for accumulator in &mut self.accumulators {
+                accumulator.states.push(State::default());
+            }
         }
         Ok(number)
+    }
+
+    /// Computes `GROUPING()`: one bit per key, which is set if this grouping set leaves the key
+    /// out.
+    fn grouping_mask(&self, key_numbers: &[Value]) -> i64 {
+        key_numbers.iter().fold(0, |mask, number| {
+            let is_left_out = !self.has_key[number.as_int() as usize];
+            (mask << 1) | i64::from(is_left_out)
+        })
     }
 }
 
@@ -59,46 +73,29 @@ impl Execution {
         sets: &[Vec<usize>],
     ) -> Result<Rows> {
         let (keys, aggregates) = plan.exprs.split_at(key_count);
-        let mut all = Vec::new();
+        let mut groups_by_set = Vec::new();
         for set in sets {
-            all.push(self.groups(set, keys, aggregates)?);
+            groups_by_set.push(self.new_groups(set, keys, aggregates)?);
         }
 
-        let mut input = self.open(&plan.inputs[0], None)?;
-        let mut key = Vec::new();
-        let mut arguments = Vec::new();
-        while input(self)? {
-            if self.stored_list(keys).is_none() {
-                self.evaluate_into(keys, &mut key)?;
-            }
-            for groups in &mut all {
-                let group = groups.number(self.stored_list(keys).unwrap_or(&key))?;
-                for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
-                    groups.memory.grow(self.accumulate(
-                        aggregate,
-                        accumulator,
-                        group,
-                        &mut arguments,
-                    )?)?;
-                }
-            }
-        }
-
-        for groups in &mut all {
+        let input = self.open(&plan.inputs[0], None)?;
+        self.accumulate_input(input, keys, aggregates, &mut groups_by_set)?;
+        for groups in &mut groups_by_set {
             self.accumulate_deferred(aggregates, groups)?;
         }
+
+        // The result has the groups of one set after the other.
         let plan = Arc::clone(plan);
         let mut set = 0;
-        let mut keys = all[0].keys.take_keys().into_iter().enumerate();
+        let mut keys = groups_by_set[0].keys.take_keys().into_iter().enumerate();
         Ok(Box::new(move |run| {
             loop {
                 if let Some((group, key)) = keys.next() {
-                    return run
-                        .write_group(&plan, &mut all[set], group, &key)
-                        .map(|()| true);
+                    run.write_group(&plan, &mut groups_by_set[set], group, &key)?;
+                    return Ok(true);
                 }
                 set += 1;
-                let Some(groups) = all.get_mut(set) else {
+                let Some(groups) = groups_by_set.get_mut(set) else {
                     return Ok(false);
                 };
                 keys = groups.keys.take_keys().into_iter().enumerate();
@@ -106,7 +103,37 @@ impl Execution {
         }))
     }
 
-    fn groups(&self, set: &[usize], keys: &[Expr], aggregates: &[Expr]) -> Result<Groups> {
+    /// Adds each input row to its group in each grouping set.
+    fn accumulate_input(
+        &mut self,
+        mut input: Rows,
+        keys: &[Expr],
+        aggregates: &[Expr],
+        groups_by_set: &mut [Groups],
+    ) -> Result<()> {
+        // Both buffers are reused for all rows.
+        let mut key = Vec::new();
+        let mut arguments = Vec::new();
+
+        while input(self)? {
+            // A key that is a single column is read from its slot, without a copy.
+            if self.stored_list(keys).is_none() {
+                self.evaluate_into(keys, &mut key)?;
+            }
+
+            for groups in &mut *groups_by_set {
+                let group = groups.find_or_create(self.stored_list(keys).unwrap_or(&key))?;
+                for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
+                    let added_bytes =
+                        self.accumulate(aggregate, accumulator, group, &mut arguments)?;
+                    groups.memory.grow(added_bytes)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn new_groups(&self, set: &[usize], keys: &[Expr], aggregates: &[Expr]) -> Result<Groups> {
         let mut memory = self.reservation();
         let mut has_key = vec![false; keys.len()];
         memory.grow(aggregates.len() * size_of::<Accumulator>())?;
@@ -130,8 +157,10 @@ impl Execution {
             accumulators: aggregates.iter().map(accumulator).collect(),
             memory,
         };
+
+        // A set without keys has one group even if there are no rows.
         if set.is_empty() {
-            groups.number(&vec![Value::Null; keys.len()])?;
+            groups.find_or_create(&vec![Value::Null; keys.len()])?;
         }
         Ok(groups)
     }
@@ -144,6 +173,7 @@ impl Execution {
         group: usize,
         arguments: &mut Vec<Value>,
     ) -> Result<usize> {
+        // `GROUPING()` is listed among the aggregates, but reads no rows.
         let (Op::Aggregate { is_distinct, .. }, [call, filter, sort_keys @ ..]) =
             (&aggregate.op, aggregate.operands.as_slice())
         else {
@@ -156,6 +186,7 @@ impl Execution {
             return Ok(0);
         }
 
+        // A fast path for calls such as `count(*)` and `sum(column)`.
         if !*is_distinct
             && sort_keys.is_empty()
             && let Some(arguments) = self.stored_list(&call.operands)
@@ -165,19 +196,22 @@ impl Execution {
 
         self.evaluate_into(&call.operands, arguments)?;
         if *is_distinct || !sort_keys.is_empty() {
+            // All groups share `seen` and `deferred`, so each entry ends with its group.
             arguments.push(Value::Int(group as i64));
-            if *is_distinct && !accumulator.seen.insert(arguments)?.1 {
+            if *is_distinct && !accumulator.seen.insert(arguments)?.is_new {
                 return Ok(0);
             }
             if !sort_keys.is_empty() {
                 let mut row = self.evaluate_all(sort_keys)?;
                 row.append(arguments);
-                return accumulator.deferred.push(&row).map(|()| 0);
+                accumulator.deferred.push(&row)?;
+                return Ok(0);
             }
         }
         accumulator.states[group].add(&self.call(call, &arguments[..call.operands.len()]))
     }
 
+    /// Sorts the buffered rows of each aggregate with `ORDER BY`, and adds them to their groups.
     fn accumulate_deferred(&self, aggregates: &[Expr], groups: &mut Groups) -> Result<()> {
         for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
             let Op::Aggregate { order, .. } = &aggregate.op else {
@@ -193,15 +227,16 @@ impl Execution {
                 let (group, arguments) = rows.row(position)[order.len()..]
                     .split_last()
                     .expect("a row ends with its group");
-                groups.memory.grow(
-                    accumulator.states[group.as_int() as usize]
-                        .add(&self.call(&aggregate.operands[0], arguments))?,
-                )?;
+
+                let state = &mut accumulator.states[group.as_int() as usize];
+                let added_bytes = state.add(&self.call(&aggregate.operands[0], arguments))?;
+                groups.memory.grow(added_bytes)?;
             }
         }
         Ok(())
     }
 
+    /// Makes a group the current row: its key, and then the result of each aggregate.
     fn write_group(
         &mut self,
         plan: &Plan,
@@ -213,10 +248,7 @@ impl Execution {
         for (index, accumulator) in (key.len()..).zip(&mut groups.accumulators) {
             let Expr { op, operands, .. } = &plan.exprs[index];
             self.slots[plan.slots[index]] = if matches!(op, Op::Grouping) {
-                let keys = self.evaluate_all(operands)?;
-                Value::Int(keys.iter().fold(0, |bits, key| {
-                    2 * bits + i64::from(!groups.has_key[key.as_int() as usize])
-                }))
+                Value::Int(groups.grouping_mask(&self.evaluate_all(operands)?))
             } else {
                 std::mem::take(&mut accumulator.states[group])
                     .result(&self.call(&operands[0], &[]))?

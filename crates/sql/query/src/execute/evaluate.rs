@@ -1,14 +1,17 @@
 //! Evaluates expressions for the current row.
-use super::{Execution, memory::RowBuffer};
+use super::{
+    Execution,
+    buffers::RowBuffer,
+    compare::{Connective, compare, compare_rows, fold_truth, is_in_set, sorted_set},
+};
 use crate::{
     Field, Result, Value,
     error::fail,
     functions::Call,
-    plan::{Comparison, Expr, Op},
+    plan::{Expr, Op},
     syntax::tree::{Quantifier, SubqueryKind},
 };
-use base::ColdSort;
-use std::{cmp::Ordering, sync::Arc};
+use std::sync::Arc;
 
 impl Execution {
     pub(super) fn evaluate(&mut self, expr: &Expr) -> Result<Value> {
@@ -16,6 +19,8 @@ impl Execution {
             return Ok(value.clone());
         }
         self.session.step()?;
+
+        // The operands of this expression stop counting once it has its value.
         let held = self.operand_bytes;
         let result = self.compute(expr);
         self.operand_bytes = held;
@@ -38,12 +43,15 @@ impl Execution {
 
     pub(super) fn evaluate_all(&mut self, exprs: &[Expr]) -> Result<Vec<Value>> {
         let mut values = Vec::with_capacity(exprs.len());
-        self.evaluate_into(exprs, &mut values).map(|()| values)
+        self.evaluate_into(exprs, &mut values)?;
+        Ok(values)
     }
 
+    /// Whether all conditions are true for the current row. NULL counts as false.
     pub(super) fn satisfies(&mut self, conditions: &[Expr]) -> Result<bool> {
         for condition in conditions {
             let is_true = match (&condition.op, condition.operands.as_slice()) {
+                // A fast path for the most common filter, which needs no intermediate value.
                 (Op::Compare(comparison), [left, right])
                     if let (Some(Value::Int(left)), Some(Value::Int(right))) =
                         (self.stored(left), self.stored(right)) =>
@@ -68,6 +76,7 @@ impl Execution {
         }
     }
 
+    /// Evaluates one of the program's constants, and keeps its value for the rest of the execution.
     pub(super) fn constant(&mut self, index: usize) -> Result<Value> {
         let program = Arc::clone(&self.program);
         let value = self.evaluate(&program.constants[index])?;
@@ -75,7 +84,7 @@ impl Execution {
         Ok(self.constants[index].insert(value).clone())
     }
 
-    /// The value of an expression that needs no work.
+    /// Returns the value of an expression if it can be borrowed without computing anything.
     #[inline]
     fn stored<'a>(&'a self, expr: &'a Expr) -> Option<&'a Value> {
         match &expr.op {
@@ -88,7 +97,8 @@ impl Execution {
         }
     }
 
-    /// The values of a list that needs neither work nor a copy.
+    /// Like [`Self::stored`], for a list. Only a list of at most one value can be borrowed as a
+    /// slice.
     #[inline]
     pub(super) fn stored_list<'a>(&'a self, exprs: &'a [Expr]) -> Option<&'a [Value]> {
         match exprs {
@@ -98,7 +108,8 @@ impl Execution {
         }
     }
 
-    /// Evaluates a value that is held while others are computed.
+    /// Evaluates a value that is held while others are computed. It counts against the memory limit
+    /// until then.
     fn operand(&mut self, expr: &Expr) -> Result<Value> {
         if let Some(value) = self.stored(expr) {
             return Ok(value.clone());
@@ -112,6 +123,8 @@ impl Execution {
         Ok(value)
     }
 
+    /// Runs the operations that decide themselves which operands to evaluate, and passes all others
+    /// to [`Self::apply`].
     fn compute(&mut self, expr: &Expr) -> Result<Value> {
         match (&expr.op, expr.operands.as_slice()) {
             (Op::Compare(comparison), [left, right])
@@ -120,17 +133,13 @@ impl Execution {
                 Ok(compare(*comparison, left, right))
             }
             (Op::Once(index), _) => self.constant(*index),
-            (Op::And | Op::Or, operands) => {
-                let decisive = matches!(expr.op, Op::Or);
-                fold_truth(
-                    decisive,
-                    &mut operands.iter().map(|operand| self.evaluate(operand)),
-                )
-            }
+            (Op::And, operands) => self.connect(Connective::And, operands),
+            (Op::Or, operands) => self.connect(Connective::Or, operands),
             (Op::Case, [branches @ .., default]) => {
-                for branch in branches.chunks(2) {
-                    if self.satisfies(&branch[..1])? {
-                        return self.evaluate(&branch[1]);
+                let (branches, _) = branches.as_chunks::<2>();
+                for [condition, result] in branches {
+                    if self.satisfies(std::slice::from_ref(condition))? {
+                        return self.evaluate(result);
                     }
                 }
                 self.evaluate(default)
@@ -150,6 +159,7 @@ impl Execution {
             }
             (Op::Subquery { kind, index, .. }, _) => self.subquery(*kind, *index),
             (op, operands) => {
+                // One or two operands stay on the stack, which saves an allocation per row.
                 let values: &[Value] = match operands {
                     [only] => &[self.operand(only)?],
                     [left, right] => &[self.operand(left)?, self.operand(right)?],
@@ -158,6 +168,11 @@ impl Execution {
                 self.apply(op, expr, values)
             }
         }
+    }
+
+    fn connect(&mut self, connective: Connective, operands: &[Expr]) -> Result<Value> {
+        let mut values = operands.iter().map(|operand| self.evaluate(operand));
+        fold_truth(connective, &mut values)
     }
 
     /// Runs an operation that needs the values of all its operands.
@@ -187,17 +202,14 @@ impl Execution {
                     .items()
                     .iter()
                     .map(|item| self.apply(test, expr, &[value.clone(), item.clone()]));
-                fold_truth(*quantifier == Quantifier::Any, &mut results)?
+                let connective = match quantifier {
+                    Quantifier::Any => Connective::Or,
+                    Quantifier::All => Connective::And,
+                };
+                fold_truth(connective, &mut results)?
             }
             (Op::InSet, [value, set]) => is_in_set(value, set.items()),
-            (Op::SortedSet, [array]) => {
-                let mut items = array.items().to_vec();
-                items.cold_sort_by(|left, right| {
-                    (left.has_null(), left).cmp(&(right.has_null(), right))
-                });
-                items.dedup();
-                Value::array(items)
-            }
+            (Op::SortedSet, [array]) => sorted_set(array.items()),
             (Op::Array, _) => Value::array(values.to_vec()),
             (Op::Row(names), _) => {
                 let field = |index: usize| Field {
@@ -214,7 +226,8 @@ impl Execution {
                 .map(|field| field.value.clone())
                 .into(),
             _ => unreachable!(
-                "the binder gives each operation its operands, and moves aggregates to their own step"
+                "the binder gives each operation its operands, and moves aggregates to their own \
+                 step"
             ),
         })
     }
@@ -222,7 +235,11 @@ impl Execution {
     fn subquery(&mut self, kind: SubqueryKind, index: usize) -> Result<Value> {
         let program = Arc::clone(&self.program);
         let query = &program.queries[index];
-        let mut rows = self.open(&query.plan, (kind != SubqueryKind::Array).then_some(2))?;
+
+        // A second row is enough to tell that a scalar subquery has too many.
+        let limit = (kind != SubqueryKind::Array).then_some(2);
+        let mut rows = self.open(&query.plan, limit)?;
+
         match kind {
             SubqueryKind::Exists => rows(self).map(Value::Bool),
             SubqueryKind::Scalar if !rows(self)? => Ok(Value::Null),
@@ -245,56 +262,4 @@ impl Execution {
             }
         }
     }
-}
-
-/// `OR` if true is decisive, and `AND` if false is. It stops at the first decisive value.
-fn fold_truth(decisive: bool, values: &mut dyn Iterator<Item = Result<Value>>) -> Result<Value> {
-    let mut result = Some(!decisive);
-    for value in values {
-        match value? {
-            Value::Null => result = None,
-            value if value.is_true() == decisive => return Ok(value),
-            _ => {}
-        }
-    }
-    Ok(result.into())
-}
-
-fn compare(comparison: Comparison, left: &Value, right: &Value) -> Value {
-    if left.is_null() || right.is_null() {
-        Value::Null
-    } else {
-        Value::Bool(comparison.accepts(left.cmp(right)))
-    }
-}
-
-fn compare_rows(comparison: Comparison, left: &Value, right: &Value) -> Value {
-    let mut is_unknown = left.is_null() || right.is_null();
-    for (Field { value: left, .. }, Field { value: right, .. }) in
-        left.fields().iter().zip(right.fields())
-    {
-        if left.is_null() || right.is_null() {
-            is_unknown = true;
-        } else if left != right
-            && (!is_unknown || matches!(comparison, Comparison::Equal | Comparison::NotEqual))
-        {
-            return compare(comparison, left, right);
-        }
-    }
-    (!is_unknown)
-        .then_some(comparison.accepts(Ordering::Equal))
-        .into()
-}
-
-fn is_in_set(value: &Value, set: &[Value]) -> Value {
-    let (complete, with_nulls) = set.split_at(set.partition_point(|item| !item.has_null()));
-    if complete.binary_search(value).is_ok() {
-        return Value::Bool(true);
-    }
-    let doubtful = if value.has_null() { set } else { with_nulls };
-    doubtful
-        .iter()
-        .all(|item| !compare_rows(Comparison::Equal, value, item).is_null())
-        .then_some(false)
-        .into()
 }

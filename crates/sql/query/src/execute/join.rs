@@ -1,35 +1,20 @@
-//! Joins, and the hash tables that their second inputs and correlated subqueries read.
-use super::{
-    Execution, Rows,
-    memory::{KeyTable, RowBuffer},
-    no_rows,
-};
-use crate::{
-    Result, Value,
-    plan::{Plan, Step},
-    syntax::tree::JoinKind,
-};
+//! Joins, as nested loops. The planner makes the second input a hash lookup wherever it can.
+use super::{Execution, Rows, no_rows};
+use crate::{Result, plan::Plan, syntax::tree::JoinKind};
 use std::sync::Arc;
 
-pub(super) struct Index {
-    /// The values of the outer columns for which it was built.
-    outer: Vec<Value>,
-    rows: RowBuffer,
-    keys: KeyTable,
-    /// For each key, its first row and its last.
-    ends: Vec<(usize, usize)>,
-    /// For each row, the next with the same key.
-    next: Vec<Option<usize>>,
-}
-
 impl Execution {
+    /// Runs an inner or left join. The second input is opened for each row of the first, and checks
+    /// the join's conditions itself.
     pub(super) fn join(&mut self, plan: Arc<Plan>, kind: JoinKind) -> Result<Rows> {
         let mut left = self.open(&plan.inputs[0], None)?;
         let mut right = no_rows();
         Ok(Box::new(move |run| {
+            // The current left row may have more partners.
             if right(run)? {
                 return Ok(true);
             }
+
             right = no_rows();
             while left(run)? {
                 let mut matches = run.open(&plan.inputs[1], None)?;
@@ -49,12 +34,18 @@ impl Execution {
     /// Marks the rows of the second input that find a partner, and returns the others at the end.
     pub(super) fn right_or_full_join(&mut self, plan: Arc<Plan>, kind: JoinKind) -> Result<Rows> {
         let index = self.index(&plan.inputs[1])?;
+        // `None` once the first input has ended.
         let mut left = Some(self.open(&plan.inputs[0], None)?);
         let mut is_matched = vec![false; index.rows.count()];
         let mut remaining = 0..index.rows.count();
+        // The next row of the index that has the key of the current left row.
         let mut candidate = None;
+
         Ok(Box::new(move |run| {
             let right = &plan.inputs[1];
+
+            // A left row from an earlier call has been returned already, so it needs no NULL
+            // partner.
             let mut is_new_row = false;
             while let Some(next_left) = &mut left {
                 while let Some(row) = candidate {
@@ -83,73 +74,8 @@ impl Execution {
                 return Ok(false);
             };
             run.write_nulls(&plan.inputs[0].live);
-            run.write(&right.live, index.rows.row(row)).map(|()| true)
+            run.write(&right.live, index.rows.row(row))?;
+            Ok(true)
         }))
-    }
-
-    pub(super) fn lookup(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let index = self.index(&plan)?;
-        let mut next = self.first_match(&plan, &index)?;
-        Ok(Box::new(move |run| {
-            let Some(row) = next else { return Ok(false) };
-            next = index.next[row];
-            run.write(&plan.live, index.rows.row(row)).map(|()| true)
-        }))
-    }
-
-    fn first_match(&mut self, plan: &Plan, index: &Index) -> Result<Option<usize>> {
-        let key = self.evaluate_all(&plan.exprs[plan.exprs.len() / 2..])?;
-        Ok(index
-            .keys
-            .get(&key)
-            .filter(|_| !key.iter().any(Value::is_null))
-            .map(|number| index.ends[number].0))
-    }
-
-    /// Returns the hash table of a step, and builds it if necessary.
-    fn index(&mut self, plan: &Plan) -> Result<Arc<Index>> {
-        let Step::Index { id, outer } = &plan.step else {
-            unreachable!("the planner puts an index here")
-        };
-        let is_current = |index: &Arc<Index>| {
-            outer
-                .iter()
-                .zip(&index.outer)
-                .all(|(slot, value)| value.is_identical(&self.slots[*slot]))
-        };
-        let index = match self.indexes[*id].take().filter(is_current) {
-            Some(index) => index,
-            None => Arc::new(self.build_index(plan, self.read(outer))?),
-        };
-        Ok(Arc::clone(self.indexes[*id].insert(index)))
-    }
-
-    fn build_index(&mut self, plan: &Plan, outer: Vec<Value>) -> Result<Index> {
-        let exprs = &plan.exprs[..plan.exprs.len() / 2];
-        let rows = RowBuffer::new(self.reservation());
-        let keys = KeyTable::new(exprs, self.reservation());
-        let mut index = Index {
-            outer,
-            rows,
-            keys,
-            ends: Vec::new(),
-            next: Vec::new(),
-        };
-
-        let mut input = self.open(&plan.inputs[0], None)?;
-        let mut key = Vec::new();
-        while input(self)? {
-            self.evaluate_into(exprs, &mut key)?;
-            let row = index.rows.count();
-            index.rows.push(&self.read(&plan.live))?;
-            index.next.push(None);
-            match index.keys.insert(&key)? {
-                (_, true) => index.ends.push((row, row)),
-                (number, false) => {
-                    index.next[std::mem::replace(&mut index.ends[number].1, row)] = Some(row)
-                }
-            }
-        }
-        Ok(index)
     }
 }

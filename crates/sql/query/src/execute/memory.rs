@@ -1,25 +1,24 @@
-//! The memory limit of a query, and the containers that count against it.
-use crate::{Environment, Options, Result, Type, Value, data::row_bytes, error::error, plan::Expr};
-use std::{
-    collections::HashMap,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
+//! The memory limit of a query.
+use crate::{Environment, Options, Result, error::error};
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
 /// The maximum size of one value, whatever the limit is.
 const MAX_VALUE_BYTES: usize = 1 << 29;
-/// The cost of an entry of a hash table that may be half empty, and of what the caller keeps for it.
-const ENTRY_BYTES: usize = 96;
 /// Smaller changes are not reported to the environment.
 const REPORTED_CHANGE_BYTES: usize = 1 << 20;
 
+/// Accounts for the memory of one query.
 pub(crate) struct Memory {
     environment: Arc<dyn Environment>,
+    /// The total that the environment was last told.
     reported: AtomicUsize,
+    /// The sum of all reservations.
     used: AtomicUsize,
     limit: usize,
+    /// The name of the setting for `limit`, for the error message.
     setting: &'static str,
 }
 
@@ -34,7 +33,7 @@ impl Memory {
         }
     }
 
-    /// Fails unless there is room for this many more bytes.
+    /// Fails unless there is room for this many more bytes. It does not reserve them.
     pub(crate) fn check(&self, bytes: usize) -> Result<()> {
         let Self { limit, setting, .. } = self;
         let total = self.used.load(Relaxed).saturating_add(bytes);
@@ -84,6 +83,7 @@ impl Reservation {
         Ok(())
     }
 
+    /// Raises the reservation to at least this size. It never shrinks.
     pub(super) fn grow_to(&mut self, bytes: usize) -> Result<()> {
         self.grow(bytes.saturating_sub(self.bytes))
     }
@@ -92,124 +92,5 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         self.memory.used.fetch_sub(self.bytes, Relaxed);
-    }
-}
-
-/// Rows of equal width.
-pub(super) struct RowBuffer {
-    values: Vec<Value>,
-    width: usize,
-    count: usize,
-    memory: Reservation,
-}
-
-impl RowBuffer {
-    pub(super) fn new(memory: Reservation) -> Self {
-        Self {
-            values: Vec::new(),
-            width: 0,
-            count: 0,
-            memory,
-        }
-    }
-
-    pub(super) fn push(&mut self, row: &[Value]) -> Result<()> {
-        // Callers keep positions of rows.
-        self.memory.grow(row_bytes(row) + 2 * size_of::<usize>())?;
-        if self.values.capacity() - self.values.len() < row.len() {
-            // Spare capacity is not counted, so there is little of it.
-            self.values
-                .reserve_exact(8 * row.len() + self.values.len() / 4);
-        }
-        self.values.extend(row.iter().map(Value::detached));
-        (self.width, self.count) = (row.len(), self.count + 1);
-        Ok(())
-    }
-
-    pub(super) fn count(&self) -> usize {
-        self.count
-    }
-
-    pub(super) fn row(&self, index: usize) -> &[Value] {
-        &self.values[index * self.width..][..self.width]
-    }
-
-    /// Moves all values into one array. They still count until the buffer is dropped.
-    pub(super) fn take_array(&mut self) -> Value {
-        self.count = 0;
-        Value::array(std::mem::take(&mut self.values))
-    }
-}
-
-/// Numbers distinct keys in the order of their arrival.
-pub(super) struct KeyTable {
-    numbers: HashMap<Box<[Value]>, usize, foldhash::fast::RandomState>,
-    /// The positions of the type `char(n)`. In `numbers` they have no padding.
-    padded: Vec<usize>,
-    /// The keys as they first came, if there are such positions.
-    originals: Vec<Box<[Value]>>,
-    memory: Reservation,
-}
-
-impl KeyTable {
-    /// Returns a table for keys that begin with the values of these expressions.
-    pub(super) fn new(exprs: &[Expr], memory: Reservation) -> Self {
-        let padded = (0..exprs.len())
-            .filter(|position| exprs[*position].kind == Type::Bpchar)
-            .collect();
-        Self {
-            numbers: HashMap::default(),
-            padded,
-            originals: Vec::new(),
-            memory,
-        }
-    }
-
-    pub(super) fn get(&self, key: &[Value]) -> Option<usize> {
-        if key.is_empty() {
-            return self.numbers.len().checked_sub(1);
-        }
-        if !self.padded.is_empty() {
-            return self.numbers.get(&self.trimmed(key)).copied();
-        }
-        self.numbers.get(key).copied()
-    }
-
-    fn trimmed(&self, key: &[Value]) -> Box<[Value]> {
-        let mut copy: Box<[Value]> = key.iter().map(Value::detached).collect();
-        for position in &self.padded {
-            if let Value::Text(text) = &key[*position] {
-                copy[*position] = text.trim_end_matches(' ').into();
-            }
-        }
-        copy
-    }
-
-    /// Returns the number of a key, and whether the key is new.
-    pub(super) fn insert(&mut self, key: &[Value]) -> Result<(usize, bool)> {
-        if let Some(number) = self.get(key) {
-            return Ok((number, false));
-        }
-        self.memory.grow(row_bytes(key) + ENTRY_BYTES)?;
-        if !self.padded.is_empty() {
-            self.memory.grow(row_bytes(key))?;
-            self.originals
-                .push(key.iter().map(Value::detached).collect());
-        }
-        self.numbers.insert(self.trimmed(key), self.numbers.len());
-        Ok((self.numbers.len() - 1, true))
-    }
-
-    /// Moves the keys out, in the order of their numbers. They still count until the table is dropped.
-    pub(super) fn take_keys(&mut self) -> Vec<Box<[Value]>> {
-        if !self.padded.is_empty() {
-            self.numbers.clear();
-            return std::mem::take(&mut self.originals);
-        }
-        let mut keys = vec![Box::default(); self.numbers.len()];
-        for (key, number) in std::mem::take(&mut self.numbers) {
-            keys[number] = key;
-        }
-        keys
     }
 }

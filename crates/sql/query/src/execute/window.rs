@@ -1,23 +1,30 @@
 //! Computes window functions over sorted partitions.
 //!
-//! A kept row has the partition keys, the sort keys, the inputs of each function, and the live
-//! columns.
+//! All input rows are buffered and sorted. A buffered row has the partition keys, the sort keys,
+//! the inputs of each function, and the live columns.
 use super::{
     Execution, Rows,
-    frame::Partition,
-    memory::{Reservation, RowBuffer},
+    buffers::RowBuffer,
+    frame::{FrameRows, Partition},
+    memory::Reservation,
 };
 use crate::{
     Result, Value,
     error::fail,
     functions::{Body, State, WindowFunction},
-    plan::{Expr, Op, Plan},
+    plan::{Expr, Op, Plan, Slot},
     syntax::tree::{Direction, Exclusion, Frame},
 };
 use std::ops::Range;
 
-/// One function over one partition.
-struct Pass<'a> {
+// The positions of one function's inputs in a buffered row, relative to the first.
+const FILTER: usize = 0;
+const START_OFFSET: usize = 1;
+const END_OFFSET: usize = 2;
+const FIRST_ARGUMENT: usize = 3;
+
+/// Computes one function for each row of one partition, in order.
+struct Evaluator<'a> {
     partition: &'a Partition<'a>,
     call: &'a Expr,
     frame: Frame,
@@ -31,6 +38,7 @@ struct Pass<'a> {
 
 impl Execution {
     pub(super) fn window(&mut self, plan: &Plan) -> Result<Rows> {
+        // All functions of one step have the same partitions and order.
         let (keys, order) = plan.exprs[0].window_keys();
         let live: Vec<_> = plan
             .live
@@ -38,40 +46,19 @@ impl Execution {
             .copied()
             .filter(|slot| !plan.slots.contains(slot))
             .collect();
-        let mut input = self.open(&plan.inputs[0], None)?;
-        let mut rows = RowBuffer::new(self.reservation());
+        let rows = self.buffer_window_input(plan, keys, &live)?;
 
-        while input(self)? {
-            let mut row = self.evaluate_all(keys)?;
-            for Expr { operands, .. } in &plan.exprs {
-                row.append(&mut self.evaluate_all(&operands[1..4])?);
-                let arguments = &operands[0].operands;
-                let is_wanted = row[row.len() - 3].is_true();
-                row.append(&mut if is_wanted {
-                    self.evaluate_all(arguments)?
-                } else {
-                    vec![Value::Null; arguments.len()]
-                });
-            }
-            row.append(&mut self.read(&live));
-            rows.push(&row)?;
-        }
-
+        // Any order of the partition keys brings the rows of a partition together.
         let first_key = keys.len() - order.len();
-        let positions = self.sorted_positions(
-            &rows,
-            &[&vec![Direction::default(); first_key][..], order].concat(),
-        )?;
-        let mut results = RowBuffer::new(self.reservation());
+        let mut directions = vec![Direction::default(); first_key];
+        directions.extend_from_slice(order);
+        let positions = self.sorted_positions(&rows, &directions)?;
 
-        for positions in positions
-            .chunk_by(|left, right| rows.row(*left)[..first_key] == rows.row(*right)[..first_key])
-        {
-            self.compute_partition(
-                plan,
-                &Partition::new(&rows, positions, first_key, order),
-                &mut results,
-            )?;
+        let partition_key = |position: &usize| &rows.row(*position)[..first_key];
+        let mut results = RowBuffer::new(self.reservation());
+        for members in positions.chunk_by(|a, b| partition_key(a) == partition_key(b)) {
+            let partition = Partition::new(&rows, members, first_key, order);
+            self.compute_partition(plan, &partition, &mut results)?;
         }
 
         let slots = plan.slots.clone();
@@ -82,23 +69,64 @@ impl Execution {
             };
             let row = rows.row(position);
             run.write(&live, &row[row.len() - live.len()..])?;
-            run.write(&slots, results.row(index)).map(|()| true)
+            run.write(&slots, results.row(index))?;
+            Ok(true)
         }))
     }
 
+    fn buffer_window_input(
+        &mut self,
+        plan: &Plan,
+        keys: &[Expr],
+        live: &[Slot],
+    ) -> Result<RowBuffer> {
+        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut rows = RowBuffer::new(self.reservation());
+
+        while input(self)? {
+            let mut row = self.evaluate_all(keys)?;
+            for function in &plan.exprs {
+                self.append_window_inputs(function, &mut row)?;
+            }
+            row.append(&mut self.read(live));
+            rows.push(&row)?;
+        }
+        Ok(rows)
+    }
+
+    fn append_window_inputs(&mut self, function: &Expr, row: &mut Vec<Value>) -> Result<()> {
+        let (call, clauses) = function
+            .operands
+            .split_first()
+            .expect("a window function begins with its call");
+        let first_input = row.len();
+        row.append(&mut self.evaluate_all(&clauses[..FIRST_ARGUMENT])?);
+
+        // The arguments of a row that `FILTER` rejects are not evaluated, because they may fail.
+        if row[first_input + FILTER].is_true() {
+            row.append(&mut self.evaluate_all(&call.operands)?);
+        } else {
+            row.resize(row.len() + call.operands.len(), Value::Null);
+        }
+        Ok(())
+    }
+
+    /// Appends to `results` one row for each of the partition, with the value of each function.
     fn compute_partition(
         &self,
         plan: &Plan,
         partition: &Partition<'_>,
         results: &mut RowBuffer,
     ) -> Result<()> {
-        let mut passes = Vec::new();
+        let mut evaluators = Vec::new();
         let mut first_input = plan.exprs[0].window_keys().0.len();
         for expr in &plan.exprs {
-            let (Op::Window { frame, .. }, call) = (&expr.op, &expr.operands[0]) else {
+            let Op::Window { frame, .. } = &expr.op else {
                 continue;
             };
-            passes.push(Pass {
+            let call = &expr.operands[0];
+
+            evaluators.push(Evaluator {
                 partition,
                 call,
                 frame: *frame,
@@ -107,17 +135,17 @@ impl Execution {
                 added: 0..0,
                 memory: self.reservation(),
             });
-            first_input += 3 + call.operands.len();
+            first_input += FIRST_ARGUMENT + call.operands.len();
         }
 
         let mut row = Vec::new();
         for index in 0..partition.count() {
             self.session.step()?;
             row.clear();
-            for pass in &mut passes {
-                row.push(match pass.call.function().body {
-                    Body::Window(function) => pass.value(function, index)?,
-                    _ => pass.aggregate(self, index)?,
+            for evaluator in &mut evaluators {
+                row.push(match evaluator.call.function().body {
+                    Body::Window(function) => evaluator.value(function, index)?,
+                    _ => evaluator.aggregate(self, index)?,
                 });
             }
             results.push(&row)?;
@@ -126,35 +154,41 @@ impl Execution {
     }
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Evaluator<'a> {
+    fn inputs(&self, index: usize) -> &'a [Value] {
+        &self.partition.row(index)[self.first_input..]
+    }
+
     fn arguments(&self, index: usize) -> &'a [Value] {
-        &self.partition.row(index)[self.first_input + 3..][..self.call.operands.len()]
+        &self.inputs(index)[FIRST_ARGUMENT..][..self.call.operands.len()]
     }
 
-    fn frame(&self, index: usize) -> Result<[Range<usize>; 3]> {
-        self.partition.frame(
-            index,
-            self.frame,
-            &self.partition.row(index)[self.first_input + 1..],
-        )
+    fn frame(&self, index: usize) -> Result<FrameRows> {
+        let inputs = self.inputs(index);
+        let offsets = [&inputs[START_OFFSET], &inputs[END_OFFSET]];
+        self.partition.frame(index, self.frame, offsets)
     }
 
-    /// A frame that only grew at its end continues the state of the previous row.
+    /// Computes an aggregate over the frame of a row.
     fn aggregate(&mut self, run: &Execution, index: usize) -> Result<Value> {
         let mut ranges = self.frame(index)?;
         let previous = std::mem::replace(&mut self.added, ranges[0].clone());
+
+        // A frame that only grew at its end continues the state of the previous row. That keeps
+        // running totals linear.
         if self.frame.exclusion == Exclusion::NoOthers
             && previous.start == self.added.start
             && previous.end <= self.added.end
         {
             ranges[0].start = previous.end;
         } else {
-            (self.state, self.memory) = (State::default(), run.reservation());
+            self.state = State::default();
+            self.memory = run.reservation();
         }
 
         for index in ranges.into_iter().flatten() {
             run.session.step()?;
-            if self.partition.row(index)[self.first_input].is_true() {
+            if self.inputs(index)[FILTER].is_true() {
                 let bytes = self
                     .state
                     .add(&run.call(self.call, self.arguments(index)))?;
@@ -164,13 +198,18 @@ impl<'a> Pass<'a> {
         self.state.result(&run.call(self.call, &[]))
     }
 
+    /// Computes a function that is not an aggregate, such as `rank` or `lag`.
     fn value(&self, function: WindowFunction, index: usize) -> Result<Value> {
         let partition = self.partition;
         let count = self.partition.count();
         let arguments = self.arguments(index);
+
         let ordinal = |index: usize| Value::Int(index as i64 + 1);
         let value_at = |index: Option<usize>| index.map(|index| self.arguments(index)[0].clone());
         let frame = || self.frame(index).map(|ranges| ranges.into_iter().flatten());
+
+        // The distance of `lag` and `lead`, or the n of `nth_value`. `first_value` uses the
+        // default.
         let number = arguments.get(1).map_or(1, Value::as_int) as isize;
         let shifted = |distance: isize| {
             let other = index
@@ -198,15 +237,7 @@ impl<'a> Pass<'a> {
                         "argument of ntile must be greater than zero"
                     )
                 }
-                Value::Int(buckets) => {
-                    let size = count / buckets as usize;
-                    let larger = count % buckets as usize;
-                    ordinal(if index < larger * (size + 1) {
-                        index / (size + 1)
-                    } else {
-                        (index - larger) / size
-                    })
-                }
+                Value::Int(buckets) => ordinal(bucket_of(index, count, buckets as usize)),
                 _ => Value::Null,
             },
             WindowFunction::Lag => shifted(-number),
@@ -220,5 +251,18 @@ impl<'a> Pass<'a> {
             WindowFunction::NthValue => value_at(frame()?.nth(number as usize - 1)).into(),
             WindowFunction::LastValue => value_at(frame()?.next_back()).into(),
         })
+    }
+}
+
+/// Returns the bucket of a row for `ntile`, from 0. If the rows do not divide evenly, the first
+/// buckets get one more.
+fn bucket_of(index: usize, row_count: usize, buckets: usize) -> usize {
+    let size = row_count / buckets;
+    let larger_buckets = row_count % buckets;
+
+    if index < larger_buckets * (size + 1) {
+        index / (size + 1)
+    } else {
+        (index - larger_buckets) / size
     }
 }

@@ -1,6 +1,10 @@
 //! One call of a function: its arguments, their types, and the limits on its result.
 use super::{Session, adapter::Typed};
-use crate::{Result, Type, Value, Zone, data::cast, plan::Expr};
+use crate::{
+    Result, Type, Value, Zone,
+    data::{NO_MODIFIER, cast},
+    plan::Expr,
+};
 use std::ops::Deref;
 
 /// A call of a function. It dereferences to the arguments.
@@ -32,7 +36,7 @@ impl<'a> Call<'a> {
     /// Casts an argument to `text`. That can differ from its output: `true` instead of `t`.
     pub(super) fn cast_to_text(&self, argument: Typed<'_>) -> Result<Value> {
         self.session
-            .cast(argument.value, argument.kind, Type::Text, -1)
+            .cast(argument.value, argument.kind, Type::Text, NO_MODIFIER)
     }
 
     /// Returns the type that the binder has chosen for the result.

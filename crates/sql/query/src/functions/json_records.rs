@@ -5,7 +5,11 @@ use super::{
     adapter::strict,
     json::{array_elements, as_text, kind_of, map_members, member},
 };
-use crate::{Result, Type, Value, data::json::JsonKind, error::fail};
+use crate::{
+    Result, Type, Value,
+    data::{NO_MODIFIER, json::JsonKind},
+    error::fail,
+};
 use std::sync::Arc;
 
 const OBJECTS: Entries = &[
@@ -59,7 +63,10 @@ fn convert(call: &Call<'_>, key: &str, document: Value, kind: Type) -> Result<Va
     match (kind_of(&document), kind) {
         (JsonKind::Null, _) => Ok(Value::Null),
         (_, Type::Json | Type::Jsonb) if kind == json_or_jsonb => Ok(document),
-        (_, Type::Json | Type::Jsonb) => call.session.cast(&document, json_or_jsonb, kind, -1),
+        (_, Type::Json | Type::Jsonb) => {
+            call.session
+                .cast(&document, json_or_jsonb, kind, NO_MODIFIER)
+        }
         (JsonKind::Array, Type::Array(element)) => convert_array(call, key, &document, *element),
         (JsonKind::Object, Type::Array(_)) => fail!(
             INVALID_TEXT_REPRESENTATION,

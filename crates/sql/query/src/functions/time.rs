@@ -6,6 +6,7 @@ use super::{
 use crate::{
     Interval, Result, Type, Value, Zone,
     data::{
+        NO_MODIFIER,
         calendar::{self, DAY, Date, is_infinite, out_of_range},
         numeric,
     },
@@ -100,7 +101,8 @@ fn now(call: &Call<'_>) -> Result<Value> {
 
 fn now_as(call: &Call<'_>, kind: Type) -> Result<Value> {
     let now = Value::Timestamp(call.session.options.now_micros);
-    call.session.cast(&now, Type::TimestampTz, kind, -1)
+    call.session
+        .cast(&now, Type::TimestampTz, kind, NO_MODIFIER)
 }
 
 fn date_plus_days(date: &Value, days: i64) -> Result<Value> {

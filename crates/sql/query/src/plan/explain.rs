@@ -1,10 +1,12 @@
 //! Describes a plan for `EXPLAIN`.
-use super::{Plan, Program, Step, Usage};
-use crate::{execute::bounds, syntax::tree::JoinKind};
+use super::{Plan, Program, Step, Usage, bounds};
+use crate::{Table, syntax::tree::JoinKind};
 
 impl Program {
     pub(crate) fn explain(&self) -> Vec<String> {
         let mut lines = Vec::new();
+
+        // The statement is the last query, so it comes first here.
         for (index, query) in self.queries.iter().enumerate().rev() {
             if lines.is_empty() {
                 describe(&query.plan, 0, &mut lines);
@@ -19,22 +21,7 @@ impl Program {
 
 fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
     let label = match &plan.step {
-        Step::Scan(table) => {
-            let name = |slot: usize| table.columns[slot - plan.slots[0]].name.as_str();
-            let columns: Vec<_> = plan.live.iter().map(|slot| name(*slot)).collect();
-            let bounded: Vec<_> = bounds(plan).iter().map(|bound| name(bound.slot)).collect();
-            let bounds = if bounded.is_empty() {
-                ""
-            } else {
-                ", bounds on "
-            };
-            &format!(
-                "Scan {} ({}){bounds}{}",
-                table.name,
-                columns.join(", "),
-                bounded.join(", ")
-            )
-        }
+        Step::Scan(table) => &describe_scan(plan, table),
         Step::CommonTable(index) => &format!("Rows of subquery {index}"),
         Step::OneRow | Step::Values => "Values",
         Step::Filter => "Filter",
@@ -57,8 +44,22 @@ fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
         Step::Recursive { .. } => "Recursive union",
         Step::WorkTable => "Work table",
     };
+
     lines.push("  ".repeat(depth) + label);
     plan.inputs
         .iter()
         .for_each(|input| describe(input, depth + 1, lines));
+}
+
+fn describe_scan(scan: &Plan, table: &Table) -> String {
+    let name = |slot: usize| table.columns[slot - scan.slots[0]].name.as_str();
+    let columns: Vec<_> = scan.live.iter().map(|slot| name(*slot)).collect();
+    let bounded: Vec<_> = bounds(scan).iter().map(|bound| name(bound.slot)).collect();
+
+    let mut label = format!("Scan {} ({})", table.name, columns.join(", "));
+    if !bounded.is_empty() {
+        label += ", bounds on ";
+        label += &bounded.join(", ");
+    }
+    label
 }

@@ -2,11 +2,13 @@
 use super::{Slot, Slots};
 use crate::{
     Type, Value, Zone,
+    data::NO_MODIFIER,
     functions::Function,
     syntax::tree::{Direction, Frame, Quantifier, SubqueryKind},
 };
 use std::{cmp::Ordering, sync::Arc};
 
+/// An operation with its operands, and the type of its result.
 #[derive(Clone)]
 pub(crate) struct Expr {
     pub op: Op,
@@ -18,6 +20,7 @@ pub(crate) struct Expr {
     pub at: usize,
 }
 
+/// What an expression computes, and what its operands mean.
 #[derive(Clone, PartialEq)]
 pub(crate) enum Op {
     Constant(Value),
@@ -34,6 +37,7 @@ pub(crate) enum Op {
     Not,
     IsNull,
     IsNotNull,
+    /// `IS TRUE`, `IS FALSE`, or with `None`, `IS UNKNOWN`.
     Is(Option<bool>),
     IsDistinct,
     Compare(Comparison),
@@ -49,6 +53,7 @@ pub(crate) enum Op {
     Case,
     Coalesce,
     Array,
+    /// Builds a record with these field names.
     Row(Vec<Arc<str>>),
     Field(usize),
     Call(Arc<Function>),
@@ -57,9 +62,11 @@ pub(crate) enum Op {
         is_distinct: bool,
         order: Vec<Direction>,
     },
+    /// `GROUPING()`. After grouping, the operands are the numbers of group keys.
     Grouping,
-    /// The operands are the call, the filter, the frame's start and end, the partition keys, and the sort keys.
-    /// The start and the end are distances, but with `RANGE` they are values of the sort key.
+    /// The operands are the call, the filter, the frame's start and end, the partition keys, and
+    /// the sort keys. The start and the end are distances, but with `RANGE` they are values of the
+    /// sort key.
     Window {
         frame: Frame,
         order: Vec<Direction>,
@@ -95,6 +102,7 @@ impl Comparison {
         })
     }
 
+    /// Whether the comparison is true for operands in this order.
     pub(crate) fn accepts(self, order: Ordering) -> bool {
         match self {
             Self::Equal => order.is_eq(),
@@ -125,7 +133,7 @@ impl Expr {
             op,
             operands,
             kind,
-            modifier: -1,
+            modifier: NO_MODIFIER,
         }
     }
 
@@ -135,6 +143,10 @@ impl Expr {
 
     pub(crate) fn column(slot: Slot, kind: Type) -> Self {
         Self::new(Op::Column(slot), Vec::new(), kind)
+    }
+
+    pub(crate) fn with_modifier(self, modifier: i32) -> Self {
+        Self { modifier, ..self }
     }
 
     /// Returns an expression without operands that has the same type and position.
@@ -169,10 +181,12 @@ impl Expr {
         }
     }
 
+    /// Returns the number of nodes in its tree.
     pub(crate) fn size(&self) -> usize {
         1 + self.operands.iter().map(Self::size).sum::<usize>()
     }
 
+    /// Adds the slots that it reads to a set.
     pub(crate) fn add_slots(&self, slots: &mut Slots) {
         slots.extend(self.slot());
         self.operands
@@ -183,6 +197,19 @@ impl Expr {
     /// Whether it reads a slot that passes a test.
     pub(crate) fn reads(&self, test: &dyn Fn(Slot) -> bool) -> bool {
         self.find(&|part| part.slot().is_some_and(test)).is_some()
+    }
+
+    pub(crate) fn reads_columns(&self) -> bool {
+        self.reads(&|_| true)
+    }
+
+    pub(crate) fn reads_any_of(&self, slots: &Slots) -> bool {
+        self.reads(&|slot| slots.contains(&slot))
+    }
+
+    /// Whether it reads no slot but these. That is also true if it reads none.
+    pub(crate) fn reads_only(&self, slots: &Slots) -> bool {
+        !self.reads(&|slot| !slots.contains(&slot))
     }
 
     /// Whether two evaluations for one row can differ.
@@ -218,18 +245,23 @@ impl Expr {
         function
     }
 
-    /// The partition keys and the sort keys of a window function, and the directions of the sort keys.
+    /// The partition keys and the sort keys of a window function, and the directions of the sort
+    /// keys.
     pub(crate) fn window_keys(&self) -> (&[Self], &[Direction]) {
         let Op::Window { order, .. } = &self.op else {
             unreachable!("the binder puts a window function here")
         };
-        (&self.operands[4..], order)
+        let [_call, _filter, _start, _end, keys @ ..] = self.operands.as_slice() else {
+            unreachable!("the binder gives a window function its operands")
+        };
+        (keys, order)
     }
 }
 
 /// Equal expressions compute the same, wherever they were written.
 impl PartialEq for Expr {
     fn eq(&self, other: &Self) -> bool {
+        // Equal values can still differ in their text, as 1.0 and 1.00 do.
         let literal = |expr: &Self| match &expr.op {
             Op::Constant(value) => value.to_text(expr.kind, &Zone::utc()),
             _ => String::new(),

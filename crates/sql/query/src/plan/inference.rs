@@ -1,4 +1,4 @@
-//! What follows from conditions, beyond what they say.
+//! Derives further conditions from those that a query has, so that more of them reach the scans.
 use super::{Comparison, Expr, Op, Slot, Slots};
 use crate::Type;
 
@@ -23,18 +23,15 @@ pub(super) fn split_row_equality(condition: &mut Expr) {
                 Type::Bool,
             )
         };
-        (condition.op, condition.operands) = (
-            Op::And,
-            left.operands
-                .into_iter()
-                .zip(right.operands)
-                .map(equality)
-                .collect(),
-        );
+
+        let pairs = left.operands.into_iter().zip(right.operands);
+        condition.op = Op::And;
+        condition.operands = pairs.map(equality).collect();
     }
 }
 
-/// From `a = b` among the equalities and `a = 5` or `a IN (...)` among the facts, returns the same for `b`.
+/// From `a = b` among the equalities and `a = 5` or `a IN (...)` among the facts, returns the same
+/// for `b`.
 pub(super) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> {
     let mut inferred = Vec::new();
     for equality in equalities
@@ -46,6 +43,7 @@ pub(super) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> 
         else {
             continue;
         };
+
         for fact in facts.iter().take(MAX_CONDITIONS) {
             if let Some(slot) = fixed_column(fact)
                 && [left, right].contains(&slot)
@@ -60,6 +58,7 @@ pub(super) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> 
     inferred
 }
 
+/// Returns the column of a condition such as `a = 5` or `a IN (1, 2)`.
 fn fixed_column(condition: &Expr) -> Option<Slot> {
     let test = if let Op::Quantified(_, test) = &condition.op {
         test
@@ -70,15 +69,18 @@ fn fixed_column(condition: &Expr) -> Option<Slot> {
     else {
         return None;
     };
-    column.slot().filter(|_| {
+
+    let is_cheap_constant = || {
         value.size() <= MAX_SIZE
-            && !value.reads(&|_| true)
+            && !value.reads_columns()
             && !value.is_volatile()
             && !value.has_subquery()
-    })
+    };
+    column.slot().filter(|_| is_cheap_constant())
 }
 
-/// Whether a condition cannot be true while these slots are NULL. Such a condition makes an outer join an inner one.
+/// Whether a condition cannot be true while these slots are NULL. Such a condition makes an outer
+/// join an inner one.
 pub(super) fn rejects_nulls(condition: &Expr, slots: &Slots) -> bool {
     let is_null = |operand: &Expr| {
         let column = if operand.op == Op::Cast {

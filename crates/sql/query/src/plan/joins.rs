@@ -1,11 +1,13 @@
 //! Orders joins, and gives each condition to the first input that can check it.
 //!
-//! There are no statistics. The first input is streamed and the others are kept in memory, so a stream goes before a
-//! table. After that the order is the written one, except that an input with a condition goes before a cross join.
+//! There are no statistics. The first input is streamed and the others are kept in memory, so a
+//! stream goes before a table. After that the order is the written one, except that an input with a
+//! condition goes before a cross join.
 use super::{
     Expr, Plan, Program, Slot, Slots, Step, Usage,
+    conditions::{conjuncts, extract, extract_keys},
     inference::{carry_constants, rejects_nulls},
-    pushdown::{Frequency, conjuncts, extract, extract_keys},
+    pushdown::Frequency,
 };
 use crate::syntax::tree::JoinKind;
 use std::{mem::take, sync::Arc};
@@ -13,13 +15,18 @@ use std::{mem::take, sync::Arc};
 /// With more inputs than this left, the written order stays.
 const MAX_REORDERED_INPUTS: usize = 20;
 
+/// One of the relations of a tree of inner joins.
 struct Input {
     plan: Plan,
+    /// The slots that it writes.
     own: Slots,
+    /// The slots that it reads from other inputs or from an outer query.
     outer: Vec<Slot>,
 }
 
 impl Program {
+    /// Plans a join. `conditions` apply to its result, as `WHERE` does, while the plan has those of
+    /// `ON`.
     pub(super) fn join(
         &mut self,
         kind: JoinKind,
@@ -30,6 +37,8 @@ impl Program {
         if kind == JoinKind::Inner {
             return self.inner_join(plan, conditions, frequency);
         }
+
+        // From here on, a right join is a left join with swapped inputs.
         if kind == JoinKind::Right {
             plan.inputs.reverse();
         }
@@ -38,15 +47,18 @@ impl Program {
         let left = plan.pop_input();
         let mut on = conjuncts(plan.exprs);
         let nullable = right.written_slots();
+
+        // A full join keeps the unmatched rows of both sides, so no condition can move into either.
         if kind == JoinKind::Full {
             let keys = extract_keys(&mut on, &nullable);
             let inputs = vec![
-                self.push(left, Vec::new(), frequency),
+                self.push_down(left, Vec::new(), frequency),
                 self.index(right, Vec::new(), keys),
             ];
             return Plan::new(Step::Join(kind), inputs, on).filtered(conditions);
         }
 
+        // If a condition drops all rows without a partner, the join is an inner one.
         if conditions
             .iter()
             .any(|condition| rejects_nulls(condition, &nullable))
@@ -58,22 +70,26 @@ impl Program {
             );
         }
 
-        let early = extract(&mut conditions, &|condition| {
-            !condition.reads(&|slot| nullable.contains(&slot))
+        // Conditions on the preserved side alone can run before the join.
+        let left_conditions = extract(&mut conditions, &|condition| {
+            !condition.reads_any_of(&nullable)
         });
-        on.append(&mut carry_constants(&on, &early));
+        on.append(&mut carry_constants(&on, &left_conditions));
+
+        // For `table LEFT JOIN stream`, a right join keeps the table in memory instead of the
+        // stream.
         if frequency == Frequency::Once
             && self.is_stream(&right)
             && !self.is_stream(&left)
             && right.outer_slots().is_empty()
         {
-            let local = extract(&mut on, &|condition| {
-                !condition.is_volatile() && !condition.reads(&|slot| !nullable.contains(&slot))
+            let right_conditions = extract(&mut on, &|condition| {
+                !condition.is_volatile() && condition.reads_only(&nullable)
             });
             let keys = extract_keys(&mut on, &left.written_slots());
             let inputs = vec![
-                self.push(right, local, frequency),
-                self.index(left, early, keys),
+                self.push_down(right, right_conditions, frequency),
+                self.index(left, left_conditions, keys),
             ];
             return Plan::new(Step::Join(JoinKind::Right), inputs, on).filtered(conditions);
         }
@@ -82,11 +98,13 @@ impl Program {
         let right = self
             .second_input(right, on, &left.written_slots())
             .filtered(volatile);
-        let inputs = vec![self.push(left, early, frequency), right];
+        let inputs = vec![self.push_down(left, left_conditions, frequency), right];
         Plan::new(Step::Join(JoinKind::Left), inputs, Vec::new()).filtered(conditions)
     }
 
+    /// Rebuilds a tree of inner joins as a left-deep one, by adding one input at a time.
     fn inner_join(&mut self, plan: Plan, mut conditions: Vec<Expr>, frequency: Frequency) -> Plan {
+        // Slots move from `pending` to `available` when their input is joined.
         let mut pending = plan.written_slots();
         let mut available = Slots::new();
         let mut inputs = Vec::new();
@@ -95,15 +113,17 @@ impl Program {
 
         let volatile = extract(&mut conditions, &Expr::is_volatile);
         conditions.append(&mut carry_constants(&conditions, &conditions));
+
         while !inputs.is_empty() {
             let Input { plan, own, .. } =
-                inputs.remove(self.choose(&inputs, &conditions, &available, &pending));
+                inputs.remove(self.choose_next_input(&inputs, &conditions, &available, &pending));
             pending.retain(|slot| !own.contains(slot));
             let ready = extract(&mut conditions, &|condition| {
-                !condition.reads(&|slot| pending.contains(&slot))
+                !condition.reads_any_of(&pending)
             });
+
             joined = Some(match joined {
-                None => self.push(plan, ready, frequency),
+                None => self.push_down(plan, ready, frequency),
                 Some(left) => Plan::new(
                     Step::Join(JoinKind::Inner),
                     vec![left, self.second_input(plan, ready, &available)],
@@ -115,17 +135,19 @@ impl Program {
         joined.unwrap_or_default().filtered(volatile)
     }
 
+    /// Plans the inner side of a nested loop. It is a hash lookup, unless it reads columns of the
+    /// first input.
     fn second_input(&mut self, plan: Plan, conditions: Vec<Expr>, first: &Slots) -> Plan {
         let is_lateral = plan.outer_slots().iter().any(|slot| first.contains(slot));
         if is_lateral {
-            self.push(plan, conditions, Frequency::Repeated)
+            self.push_down(plan, conditions, Frequency::Repeated)
         } else {
             self.lookup(plan, conditions)
         }
     }
 
     /// Returns the index of the input to join next.
-    fn choose(
+    fn choose_next_input(
         &self,
         inputs: &[Input],
         conditions: &[Expr],
@@ -145,7 +167,7 @@ impl Program {
                 return self.is_stream(&input.plan);
             }
             conditions.iter().any(|condition| {
-                condition.reads(&|slot| available.contains(&slot))
+                condition.reads_any_of(available)
                     && !condition
                         .reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
             })
@@ -154,11 +176,12 @@ impl Program {
         if inputs.len() > MAX_REORDERED_INPUTS {
             return 0;
         }
+
+        // A lateral input must wait for the inputs that it reads.
+        let is_ready = |input: &Input| !input.outer.iter().any(|slot| pending.contains(slot));
         inputs
             .iter()
-            .position(|input| {
-                !input.outer.iter().any(|slot| pending.contains(slot)) && is_preferred(input)
-            })
+            .position(|input| is_ready(input) && is_preferred(input))
             .unwrap_or(0)
     }
 
@@ -177,6 +200,7 @@ impl Program {
     }
 }
 
+/// Collects the inputs and the conditions of nested inner joins.
 fn flatten(mut plan: Plan, inputs: &mut Vec<Input>, conditions: &mut Vec<Expr>) {
     if !matches!(plan.step, Step::Join(JoinKind::Inner)) {
         return inputs.push(Input {

@@ -1,10 +1,12 @@
-//! Moves conditions toward the scans, and makes sure that no scan runs again for each row of another.
+//! Moves conditions toward the scans, and makes sure that no scan runs again for each row of
+//! another.
 //!
-//! The second input of a join, a correlated subquery and a recursive term are all repeated. Their largest parts that
-//! read no outer column go into a [`Step::Index`], whose keys are the equalities with outer columns. That one rule
-//! gives hash joins and hashed subqueries.
+//! The second input of a join, a correlated subquery and a recursive term are all repeated. Their
+//! largest parts that read no outer column go into a [`Step::Index`], whose keys are the equalities
+//! with outer columns. That one rule gives hash joins and hashed subqueries.
 use super::{
-    Comparison, Expr, Op, Plan, Program, Slots, Step, Usage, inference::split_row_equality,
+    Expr, Plan, Program, Step, Usage,
+    conditions::{conjuncts, extract, extract_for_input, extract_keys, extract_on_keys},
 };
 use crate::Type;
 use base::{ColdSort, CollectOrdered};
@@ -20,6 +22,7 @@ pub(super) enum Frequency {
     Repeated,
 }
 
+/// Rewrites each query of a program. An inlined common table is rewritten where it is used.
 pub(crate) fn optimize(program: &mut Program) {
     for index in 0..program.queries.len() {
         let usage = program.queries[index].usage;
@@ -36,7 +39,7 @@ pub(crate) fn optimize(program: &mut Program) {
             } else {
                 Frequency::Repeated
             };
-            program.push(plan, Vec::new(), frequency)
+            program.push_down(plan, Vec::new(), frequency)
         };
 
         let mut needed = program.queries[index].outputs.iter().copied().collect_set();
@@ -50,13 +53,15 @@ impl Program {
         Arc::unwrap_or_clone(take(&mut self.queries[index].plan))
     }
 
-    /// Returns a plan for the rows of `plan` that meet the conditions.
-    pub(super) fn push(
+    /// Returns a plan for the rows of `plan` that meet the conditions. Each condition moves as far
+    /// toward the scans as it can.
+    pub(super) fn push_down(
         &mut self,
         mut plan: Plan,
         mut conditions: Vec<Expr>,
         frequency: Frequency,
     ) -> Plan {
+        // A repeated plan with the same rows every time is run once and kept.
         if frequency == Frequency::Repeated
             && !matches!(plan.step, Step::OneRow)
             && !plan.is_volatile()
@@ -65,7 +70,10 @@ impl Program {
             return self.lookup(plan, conditions);
         }
 
+        // Subqueries are expensive, so they run only for rows that pass the other conditions.
         conditions.cold_sort_by_key(Expr::has_subquery);
+
+        // `passing` moves on to the inputs. What stays in `conditions` is checked above this step.
         let passing = match &plan.step {
             Step::Scan(_) => {
                 return Plan {
@@ -76,10 +84,12 @@ impl Program {
             Step::Join(kind) => return self.join(*kind, plan, conditions, frequency),
             Step::Filter => {
                 let mut own = conjuncts(take(&mut plan.exprs));
+
+                // A volatile condition stays, because moving it changes how often it runs.
                 let volatile = extract(&mut own, &Expr::is_volatile);
                 own.append(&mut conditions);
                 return self
-                    .push(plan.pop_input(), own, frequency)
+                    .push_down(plan.pop_input(), own, frequency)
                     .filtered(volatile);
             }
             Step::CommonTable(index) if self.queries[*index].usage == Usage::Inlined => {
@@ -92,13 +102,17 @@ impl Program {
                     .take_query(*index)
                     .then(Step::Project, outputs)
                     .writing(plan.slots);
-                return self.push(inlined, conditions, frequency);
+                return self.push_down(inlined, conditions, frequency);
             }
-            Step::Project | Step::Expand | Step::Sort(_) => translate(&plan, &mut conditions),
+            Step::Project | Step::Expand | Step::Sort(_) => {
+                extract_for_input(&plan, &mut conditions)
+            }
+            // Without keys an aggregation returns a row even for no input, and several sets put
+            // NULL into keys. No condition can pass those.
             Step::Aggregate {
                 key_count: 1..,
                 sets,
-            } if sets.len() == 1 => translate(&plan, &mut conditions),
+            } if sets.len() == 1 => extract_for_input(&plan, &mut conditions),
             Step::Distinct => extract_on_keys(&mut conditions, &plan.exprs),
             Step::Window => {
                 let (keys, order) = plan.exprs[0].window_keys();
@@ -122,115 +136,34 @@ impl Program {
             } else {
                 frequency
             };
-            plan.inputs.push(Arc::new(self.push(
-                Arc::unwrap_or_clone(input),
-                passing,
-                frequency,
-            )));
+
+            let input = self.push_down(Arc::unwrap_or_clone(input), passing, frequency);
+            plan.inputs.push(Arc::new(input));
         }
         plan.filtered(conditions)
     }
 
-    /// Keeps the rows of a plan, to find those that meet conditions on outer columns.
+    /// Puts a plan into a hash table. Conditions on its own columns apply before that, equalities
+    /// with outer columns become the keys, and the rest filters the rows that a lookup finds.
     pub(super) fn lookup(&mut self, plan: Plan, mut conditions: Vec<Expr>) -> Plan {
         let own = plan.written_slots();
-        let local = extract(&mut conditions, &|condition| {
-            !condition.reads(&|slot| !own.contains(&slot))
-        });
+        let local = extract(&mut conditions, &|condition| condition.reads_only(&own));
         let keys = extract_keys(&mut conditions, &own);
         self.index(plan, local, keys).filtered(conditions)
     }
 
+    /// Returns a [`Step::Index`] with these keys, over the rows of `plan` that meet the conditions.
     pub(super) fn index(&mut self, plan: Plan, conditions: Vec<Expr>, keys: Vec<Expr>) -> Plan {
         let id = self.index_count;
         let outer = plan.outer_slots();
         self.index_count += 1;
+
         let frequency = if outer.is_empty() {
             Frequency::Once
         } else {
             Frequency::Repeated
         };
-        self.push(plan, conditions, frequency)
+        self.push_down(plan, conditions, frequency)
             .then(Step::Index { id, outer }, keys)
     }
-}
-
-/// Splits conditions at each `AND`.
-pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
-    let mut parts = Vec::new();
-    for mut condition in conditions {
-        split_row_equality(&mut condition);
-        match condition.op {
-            Op::And => parts.append(&mut conjuncts(condition.operands)),
-            _ => parts.push(condition),
-        }
-    }
-    parts
-}
-
-/// Removes and returns the conditions that pass a test.
-pub(super) fn extract(conditions: &mut Vec<Expr>, test: &dyn Fn(&Expr) -> bool) -> Vec<Expr> {
-    conditions
-        .extract_if(.., |condition| test(condition))
-        .collect()
-}
-
-fn extract_on_keys(conditions: &mut Vec<Expr>, keys: &[Expr]) -> Vec<Expr> {
-    extract(conditions, &|condition| {
-        !condition.reads(&|slot| keys.iter().all(|key| key.slot() != Some(slot)))
-    })
-}
-
-/// Removes the equalities between a plan's own slots and others, and returns the expressions of a [`Step::Index`].
-pub(super) fn extract_keys(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr> {
-    let is_inner = |side: &Expr| !side.reads(&|slot| !own.contains(&slot));
-    let is_outer = |side: &Expr| !side.reads(&|slot| own.contains(&slot));
-    let inner_side = |equality: &Expr| {
-        (0..2).find(|side| {
-            is_inner(&equality.operands[*side]) && is_outer(&equality.operands[1 - side])
-        })
-    };
-    let mut keys = Vec::new();
-    let mut probes = Vec::new();
-
-    for mut condition in take(conditions) {
-        if condition.op == Op::Compare(Comparison::Equal)
-            && !condition.is_volatile()
-            && let Some(side) = inner_side(&condition)
-        {
-            keys.push(condition.operands.remove(side));
-            probes.append(&mut condition.operands);
-        } else {
-            conditions.push(condition);
-        }
-    }
-
-    keys.append(&mut probes);
-    keys
-}
-
-/// Removes the conditions that read nothing that the step computes, and returns them in terms of its input.
-fn translate(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
-    fn rename(expr: &mut Expr, source: &dyn Fn(usize) -> Option<usize>) {
-        if let Some(slot) = expr.slot().and_then(source) {
-            expr.op = Op::Column(slot);
-        }
-        expr.operands
-            .iter_mut()
-            .for_each(|operand| rename(operand, source));
-    }
-
-    let source = |slot| match plan.slots.iter().position(|written| *written == slot) {
-        Some(index) => plan.exprs.get(index)?.slot(),
-        None => Some(slot),
-    };
-    let mut passing = extract(conditions, &|condition| {
-        // The plan of a subquery cannot be renamed from here.
-        let can_rename = !condition.has_subquery();
-        !condition.reads(&|slot| source(slot).is_none_or(|source| source != slot && !can_rename))
-    });
-    passing
-        .iter_mut()
-        .for_each(|condition| rename(condition, &source));
-    passing
 }

@@ -1,8 +1,9 @@
-//! Parses calls of functions, with their special syntax and their windows.
+//! Parses calls of functions, with their special syntax and their clauses.
 use super::{
     expression::Precedence,
     parser::Parser,
-    tree::{Call, Exclusion, Form, Frame, FrameBound, FrameUnit, Node, Window},
+    tree::{Call, Form, Node, Window},
+    type_name::MAX_TIME_PRECISION,
 };
 use crate::{Result, Type, Value, error::fail};
 
@@ -21,6 +22,7 @@ const KEYWORD_FUNCTIONS: &[(&str, Option<Type>)] = &[
 ];
 
 impl Parser<'_> {
+    /// Reads what begins with a word: a cast, a typed literal, a name or a call.
     pub(super) fn name_or_call(&mut self) -> Result<Node> {
         let at = self.at();
         if self.eat("cast (") {
@@ -31,11 +33,12 @@ impl Parser<'_> {
             return self.node(Form::Cast(kind, modifier), vec![operand], at);
         }
 
-        if let Some(node) = if self.is_at_name() {
-            self.typed_literal()
+        let special = if self.is_at_name() {
+            self.typed_literal()?
         } else {
-            self.keyword_function()
-        }? {
+            self.keyword_function()?
+        };
+        if let Some(node) = special {
             return Ok(node);
         }
 
@@ -49,15 +52,22 @@ impl Parser<'_> {
             return self.node(form, Vec::new(), at);
         }
 
-        let is_qualified =
-            path.len() == 2 && matches!(path[0].as_str(), "pg_catalog" | "information_schema");
+        let name = match path.as_slice() {
+            [schema, name] if schema == "pg_catalog" || schema == "information_schema" => {
+                name.clone()
+            }
+            _ => path.join("."),
+        };
         let mut call = Box::new(Call {
-            name: path[usize::from(is_qualified)..].join("."),
+            name,
             ..Call::default()
         });
+
+        // The clauses are not operands, but their expressions count toward the height.
         let (operands, below) = self.measured(|parser| {
             let arguments = parser.arguments(&mut call)?;
-            parser.call_clauses(&mut call).map(|()| arguments)
+            parser.call_clauses(&mut call)?;
+            Ok(arguments)
         })?;
         Ok(Node {
             form: Form::Call(call),
@@ -67,15 +77,13 @@ impl Parser<'_> {
         })
     }
 
+    /// Builds the call that special syntax stands for.
     pub(super) fn call_of(&mut self, name: &str, arguments: Vec<Node>, at: usize) -> Result<Node> {
-        self.node(
-            Form::Call(Box::new(Call {
-                name: name.to_owned(),
-                ..Call::default()
-            })),
-            arguments,
-            at,
-        )
+        let call = Call {
+            name: name.to_owned(),
+            ..Call::default()
+        };
+        self.node(Form::Call(Box::new(call)), arguments, at)
     }
 
     fn keyword_function(&mut self) -> Result<Option<Node>> {
@@ -90,7 +98,7 @@ impl Parser<'_> {
             && let Some(kind) = kind
             && self.eat("(")
         {
-            let precision = self.small_number()?.min(6);
+            let precision = self.small_number()?.min(MAX_TIME_PRECISION);
             self.expect(")")?;
             return self
                 .node(Form::Cast(kind, precision), vec![call], at)
@@ -99,6 +107,8 @@ impl Parser<'_> {
         Ok(Some(call))
     }
 
+    /// Reads the arguments after the opening parenthesis. Some functions separate them with
+    /// keywords.
     fn arguments(&mut self, call: &mut Call) -> Result<Vec<Node>> {
         call.has_star = self.eat("*");
         if call.has_star || self.peek(0) == ")" {
@@ -108,7 +118,7 @@ impl Parser<'_> {
         match call.name.as_str() {
             "extract" if self.peek(1) == "from" => {
                 let unit = self.advance();
-                self.position += 1;
+                self.expect("from")?;
                 Ok(vec![
                     self.literal(unit.into(), Type::Text)?,
                     self.expression()?,
@@ -126,7 +136,10 @@ impl Parser<'_> {
                 call.is_distinct = !self.eat("all") && self.eat("distinct");
                 self.list(|parser| match parser.peek(1) {
                     "=>" | ":" => {
-                        fail!(FEATURE_NOT_SUPPORTED @ parser.at(), "named arguments are not supported here")
+                        fail!(
+                            FEATURE_NOT_SUPPORTED @ parser.at(),
+                            "named arguments are not supported here"
+                        )
                     }
                     _ => parser.expression(),
                 })
@@ -134,6 +147,8 @@ impl Parser<'_> {
         }
     }
 
+    /// Reads `[LEADING | TRAILING | BOTH] [characters] FROM text`, and picks the function for that
+    /// side.
     fn trim_arguments(&mut self, call: &mut Call) -> Result<Vec<Node>> {
         call.name = self
             .choose(&[
@@ -151,10 +166,12 @@ impl Parser<'_> {
         Ok(arguments)
     }
 
+    /// Reads `text [PLACING new] [FROM start] [FOR count]`, or an ordinary list.
     fn substring_arguments(&mut self) -> Result<Vec<Node>> {
         let mut arguments = self.list(Self::expression)?;
         for word in ["placing", "from", "for"] {
             if let Some(argument) = self.expression_after(word)? {
+                // The start may also follow the count, and defaults to 1.
                 if word == "for" && arguments.len() == 1 {
                     arguments.push(if self.eat("from") {
                         self.expression()
@@ -190,7 +207,11 @@ impl Parser<'_> {
             has_names = named.is_some();
             let index = named.unwrap_or(position);
             if std::mem::replace(&mut given[index], true) {
-                fail!(SYNTAX_ERROR @ at, "the argument \"{}\" is given more than once", names[index]);
+                fail!(
+                    SYNTAX_ERROR @ at,
+                    "the argument \"{}\" is given more than once",
+                    names[index]
+                );
             }
 
             arguments[index] = self.expression()?;
@@ -201,11 +222,13 @@ impl Parser<'_> {
         Ok(arguments)
     }
 
+    /// Reads the rest of a call: `[ORDER BY ...]) [WITHIN GROUP (...)] [FILTER (...)] [OVER ...]`.
     fn call_clauses(&mut self, call: &mut Call) -> Result<()> {
         call.order = self.order_by()?;
         self.expect(")")?;
         if call.order.is_empty() && self.eat("within group (") {
-            (call.order, call.is_within_group) = (self.order_by()?, true);
+            call.order = self.order_by()?;
+            call.is_within_group = true;
             self.expect(")")?;
         }
 
@@ -228,72 +251,5 @@ impl Parser<'_> {
             });
         }
         Ok(())
-    }
-
-    pub(super) fn window(&mut self) -> Result<Window> {
-        let mut window = Window {
-            at: self.at(),
-            ..Window::default()
-        };
-        self.expect("(")?;
-        if self.is_at_name() && !matches!(self.peek(0), "partition" | "rows" | "range" | "groups") {
-            window.base = Some(self.advance());
-        }
-        if self.eat("partition by") {
-            window.partition = self.list(Self::expression)?;
-        }
-
-        window.order = self.order_by()?;
-        if let Some(unit) = self.choose(&[
-            ("rows", FrameUnit::Rows),
-            ("range", FrameUnit::Range),
-            ("groups", FrameUnit::Groups),
-        ]) {
-            let has_end = self.eat("between");
-            let at = self.at();
-            let start = self.frame_bound(&mut window.offsets[0])?;
-            let mut end = FrameBound::CurrentRow;
-            if has_end {
-                self.expect("and")?;
-                end = self.frame_bound(&mut window.offsets[1])?;
-            }
-
-            if start > end
-                || start == FrameBound::UnboundedFollowing
-                || end == FrameBound::UnboundedPreceding
-            {
-                fail!(WINDOWING_ERROR @ at, "a frame cannot start after its end");
-            }
-
-            let exclusion = self.choose(&[
-                ("exclude current row", Exclusion::CurrentRow),
-                ("exclude group", Exclusion::Group),
-                ("exclude ties", Exclusion::Ties),
-                ("exclude no others", Exclusion::NoOthers),
-            ]);
-            window.frame = Some(Frame {
-                unit,
-                bounds: [start, end],
-                exclusion: exclusion.unwrap_or(Exclusion::NoOthers),
-            });
-        }
-        self.expect(")").map(|()| window)
-    }
-
-    fn frame_bound(&mut self, offset: &mut Option<Node>) -> Result<FrameBound> {
-        let fixed = [
-            ("unbounded preceding", FrameBound::UnboundedPreceding),
-            ("current row", FrameBound::CurrentRow),
-            ("unbounded following", FrameBound::UnboundedFollowing),
-        ];
-        if let Some(bound) = self.choose(&fixed) {
-            return Ok(bound);
-        }
-        *offset = Some(self.expression()?);
-        self.choose(&[
-            ("preceding", FrameBound::Preceding),
-            ("following", FrameBound::Following),
-        ])
-        .ok_or_else(|| self.unexpected())
     }
 }

@@ -4,8 +4,9 @@ use super::{
     parser::Parser,
     tree::{Form, Node, Quantifier, SubqueryKind},
 };
-use crate::{Result, Type, Value, error::fail};
+use crate::{Result, error::fail};
 
+/// How tightly an operator binds, from the loosest to the tightest.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(super) enum Precedence {
     Lowest,
@@ -15,6 +16,7 @@ pub(super) enum Precedence {
     Is,
     Comparison,
     Pattern,
+    /// Any operator without a level of its own, such as `||` and `->`.
     Other,
     Sum,
     Product,
@@ -71,6 +73,7 @@ impl Parser<'_> {
         }
     }
 
+    /// Reads an operand with its prefix operators.
     fn prefix(&mut self) -> Result<Node> {
         let at = self.at();
         if self.eat("not") {
@@ -87,6 +90,7 @@ impl Parser<'_> {
         let operand = self.expression_above(floor)?;
 
         match &operand.form {
+            // The sign becomes part of the literal, so that -2147483648 is an `int4`.
             Form::Number(text) if operator == "-" => {
                 let negated = text
                     .strip_prefix('-')
@@ -97,6 +101,7 @@ impl Parser<'_> {
         }
     }
 
+    /// Reads an operator, which may be written as `OPERATOR(pg_catalog.+)`.
     fn operator(&mut self) -> Result<String> {
         if !self.eat("operator (") {
             return Ok(self.advance());
@@ -106,9 +111,11 @@ impl Parser<'_> {
             return Err(self.unexpected());
         }
         let operator = self.advance();
-        self.expect(")").map(|()| operator)
+        self.expect(")")?;
+        Ok(operator)
     }
 
+    /// Reads the operator after `left`, and its further operands.
     fn infix(&mut self, left: Node) -> Result<Node> {
         let at = self.at();
         let precedence = self.precedence();
@@ -119,13 +126,15 @@ impl Parser<'_> {
                 } else {
                     ("and", Form::And)
                 };
+
+                // A chain becomes one node, so that a long one does not make the tree high.
                 let mut operands = vec![left];
                 while self.eat(word) {
                     operands.push(self.expression_above(precedence)?);
                 }
                 self.node(form, operands, at)
             }
-            Precedence::Is => self.is_test(left),
+            Precedence::Is => self.postfix_test(left),
             Precedence::Pattern => self.predicate(left),
             Precedence::TimeZone => {
                 self.expect("at time zone")?;
@@ -133,15 +142,18 @@ impl Parser<'_> {
                 self.call_of("timezone", vec![zone, left], at)
             }
             Precedence::Collate => {
-                self.position += 1;
+                self.expect("collate")?;
                 let name = self.path()?.pop().unwrap_or_default();
                 if !matches!(name.as_str(), "default" | "C" | "POSIX" | "ucs_basic") {
-                    fail!(UNDEFINED_OBJECT @ at, "collation \"{name}\" does not exist: text is sorted as by \"C\"");
+                    fail!(
+                        UNDEFINED_OBJECT @ at,
+                        "collation \"{name}\" does not exist: text is sorted as by \"C\""
+                    );
                 }
                 self.node(Form::Collate, vec![left], at)
             }
             Precedence::Cast => {
-                self.position += 1;
+                self.expect("::")?;
                 let (kind, modifier) = self.type_name()?;
                 self.node(Form::Cast(kind, modifier), vec![left], at)
             }
@@ -152,6 +164,7 @@ impl Parser<'_> {
         }
     }
 
+    /// Reads what follows a binary operator: an expression, or `ANY (...)` or `ALL (...)`.
     fn right_operand(
         &mut self,
         left: Node,
@@ -178,30 +191,24 @@ impl Parser<'_> {
             right = self.call_of("like_escape", vec![right, escape], at)?;
         }
 
+        // Comparisons do not chain: `1 < 2 < 3` is an error.
         if precedence == Precedence::Comparison && self.precedence() == precedence {
             return Err(self.unexpected());
         }
         self.node(Form::Operator(operator), vec![left, right], at)
     }
 
-    fn is_test(&mut self, left: Node) -> Result<Node> {
+    /// Reads `IS [NOT] NULL`, `TRUE`, `FALSE`, `UNKNOWN` or `DISTINCT FROM ...`.
+    fn postfix_test(&mut self, left: Node) -> Result<Node> {
         let at = self.at();
         let mut operands = vec![left];
-        if let Some(is_null) = self.choose(&[
-            ("is null", true),
-            ("isnull", true),
-            ("is not null", false),
-            ("notnull", false),
-        ]) {
-            return self.node(
-                if is_null {
-                    Form::IsNull
-                } else {
-                    Form::IsNotNull
-                },
-                operands,
-                at,
-            );
+
+        if self.eat("is null") || self.eat("isnull") {
+            return self.node(Form::IsNull, operands, at);
+        }
+        // This is not the negation of `IS NULL`: a record can be neither.
+        if self.eat("is not null") || self.eat("notnull") {
+            return self.node(Form::IsNotNull, operands, at);
         }
 
         self.expect("is")?;
@@ -231,18 +238,7 @@ impl Parser<'_> {
     fn predicate(&mut self, left: Node) -> Result<Node> {
         let at = self.at();
         if self.eat("overlaps") {
-            let periods = [left, self.expression_above(Precedence::Pattern)?];
-            if let Some(other) = periods
-                .iter()
-                .find(|it| !matches!(it.form, Form::Row) || it.operands.len() != 2)
-            {
-                fail!(SYNTAX_ERROR @ other.at, "each side of OVERLAPS must be a row of two values");
-            }
-            return self.call_of(
-                "overlaps",
-                periods.into_iter().flat_map(|it| it.operands).collect(),
-                at,
-            );
+            return self.overlaps(left, at);
         }
 
         if let Some(operator) = self.choose(&[
@@ -290,134 +286,20 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn primary(&mut self) -> Result<Node> {
-        let at = self.at();
-        let form = match self.kind(0) {
-            Some(TokenKind::Number) => Form::Number(self.advance()),
-            Some(TokenKind::String) => Form::Literal(self.advance().into(), Type::Unknown),
-            Some(TokenKind::Parameter) => {
-                let text = self.advance();
-                let Ok(number @ 1..) = text.parse::<u16>() else {
-                    fail!(UNDEFINED_PARAMETER @ at, "there is no parameter ${text}")
-                };
-                Form::Parameter(usize::from(number) - 1)
+    /// Turns `(a, b) OVERLAPS (c, d)` into a call with four arguments.
+    fn overlaps(&mut self, left: Node, at: usize) -> Result<Node> {
+        let right = self.expression_above(Precedence::Pattern)?;
+
+        let mut arguments = Vec::new();
+        for period in [left, right] {
+            if !matches!(period.form, Form::Row) || period.operands.len() != 2 {
+                fail!(
+                    SYNTAX_ERROR @ period.at,
+                    "each side of OVERLAPS must be a row of two values"
+                );
             }
-            _ if self.eat("null") => Form::Literal(Value::Null, Type::Unknown),
-            _ if self.eat("true") => Form::Literal(Value::Bool(true), Type::Bool),
-            _ if self.eat("false") => Form::Literal(Value::Bool(false), Type::Bool),
-            _ if self.eat("(") => return self.parenthesized(at),
-            _ if self.eat("case") => return self.case(at),
-            _ if self.eat("exists (") => return self.subquery(SubqueryKind::Exists, at),
-            _ if self.eat("array (") => return self.subquery(SubqueryKind::Array, at),
-            _ if self.eat("array [") => return self.constructor(Form::Array, "]", at),
-            _ if self.eat("row (") => return self.constructor(Form::Row, ")", at),
-            _ => return self.name_or_call(),
-        };
-        self.node(form, Vec::new(), at)
-    }
-
-    pub(super) fn literal(&mut self, value: Value, kind: Type) -> Result<Node> {
-        self.node(Form::Literal(value, kind), Vec::new(), self.at())
-    }
-
-    fn constructor(&mut self, form: Form, close: &str, at: usize) -> Result<Node> {
-        if self.peek(0) == "[" {
-            fail!(FEATURE_NOT_SUPPORTED @ at, "arrays with several dimensions are not supported");
+            arguments.extend(period.operands);
         }
-        let operands = if self.peek(0) == close {
-            Vec::new()
-        } else {
-            self.list(Self::expression)?
-        };
-        self.expect(close)?;
-        self.node(form, operands, at)
-    }
-
-    /// Reads what follows an opening parenthesis.
-    fn parenthesized(&mut self, at: usize) -> Result<Node> {
-        if self.is_at_query() {
-            return self.subquery(SubqueryKind::Scalar, at);
-        }
-        let mut items = self.list(Self::expression)?;
-        self.expect(")")?;
-        if items.len() == 1 {
-            Ok(items.remove(0))
-        } else {
-            self.node(Form::Row, items, at)
-        }
-    }
-
-    fn subquery(&mut self, kind: SubqueryKind, at: usize) -> Result<Node> {
-        let (query, below) = self.measured(Self::query)?;
-        self.expect(")")?;
-        Ok(Node {
-            form: Form::Subquery(kind, Box::new(query)),
-            operands: Vec::new(),
-            at,
-            height: self.height_above(below)?,
-        })
-    }
-
-    fn case(&mut self, at: usize) -> Result<Node> {
-        let has_subject = self.peek(0) != "when";
-        let mut operands = if has_subject {
-            vec![self.expression()?]
-        } else {
-            Vec::new()
-        };
-
-        while operands.len() < 2 || self.peek(0) == "when" {
-            for word in ["when", "then"] {
-                self.expect(word)?;
-                operands.push(self.expression()?);
-            }
-        }
-
-        operands.push(if self.eat("else") {
-            self.expression()
-        } else {
-            self.literal(Value::Null, Type::Unknown)
-        }?);
-        self.expect("end")?;
-        self.node(Form::Case { has_subject }, operands, at)
-    }
-
-    /// Reads the subscripts and the fields after a value.
-    fn selectors(&mut self, mut node: Node) -> Result<Node> {
-        while matches!(self.peek(0), "." | "[") {
-            let at = node.at;
-            let mut operands = vec![node];
-            let form = if self.eat(". *") {
-                Form::Star(Vec::new())
-            } else if self.eat(".") {
-                Form::Field(self.label()?)
-            } else {
-                self.position += 1;
-                operands.push(self.subscript(":", i32::MIN)?);
-                if self.eat(":") {
-                    operands.push(self.subscript("]", i32::MAX)?);
-                }
-                self.expect("]")?;
-                if operands.len() == 2 {
-                    Form::Subscript
-                } else {
-                    Form::Slice
-                }
-            };
-
-            if matches!(form, Form::Slice) && self.peek(0) == "[" {
-                fail!(FEATURE_NOT_SUPPORTED @ at, "arrays with several dimensions are not supported");
-            }
-            node = self.node(form, operands, at)?;
-        }
-        Ok(node)
-    }
-
-    fn subscript(&mut self, end: &str, default: i32) -> Result<Node> {
-        if self.peek(0) == end {
-            self.literal(Value::Int(default.into()), Type::Int4)
-        } else {
-            self.expression()
-        }
+        self.call_of("overlaps", arguments, at)
     }
 }

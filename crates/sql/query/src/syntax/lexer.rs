@@ -1,8 +1,8 @@
 //! Splits a text into tokens.
-use crate::{
-    Result,
-    error::{error, fail},
-};
+mod quoted;
+
+use crate::{Result, error::fail};
+use quoted::{Backslash, quoted};
 
 /// A token of PostgreSQL's dialect.
 #[derive(Clone, Debug)]
@@ -36,6 +36,14 @@ pub enum TokenKind {
     Punctuation,
 }
 
+/// A token without its position.
+struct Lexeme {
+    kind: TokenKind,
+    content: String,
+    /// Its length in the text, with quotes and escapes.
+    length: usize,
+}
+
 const MAX_TOKENS: usize = 1_000_000;
 /// Longer than PostgreSQL's 63 bytes, because the names of topics and fields are.
 const MAX_NAME_BYTES: usize = 1000;
@@ -54,17 +62,23 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
             fail!(STATEMENT_TOO_COMPLEX @ start, "the statement has more than {MAX_TOKENS} tokens");
         }
 
+        // The continuation of an `E'...'` string on the next line has escapes too.
         let continues_escapes = text[start..].starts_with('\'')
             && text[end..start].contains('\n')
             && tokens.last().is_some_and(|last| {
                 last.kind == TokenKind::String && text[last.start..].starts_with(['e', 'E'])
             });
         let next = if continues_escapes {
-            quoted(&text.as_bytes()[start..], 0, true)
+            quoted(&text.as_bytes()[start..], 0, Backslash::Escape)
         } else {
             token(&text[start..])
         };
-        let (kind, content, length) = next.map_err(|error| error.at(start))?;
+
+        let Lexeme {
+            kind,
+            content,
+            length,
+        } = next.map_err(|error| error.at(start))?;
         if matches!(kind, TokenKind::Word | TokenKind::QuotedName)
             && !(1..=MAX_NAME_BYTES).contains(&content.len())
         {
@@ -95,21 +109,31 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
 /// The length of the white space and the comments at the start.
 fn blank_length(text: &str) -> Result<usize> {
     let mut length = 0;
+    // Block comments nest.
     let mut depth = 0;
+
     loop {
-        let (step, nesting) = match (&text.as_bytes()[length..], depth) {
-            ([b'/', b'*', ..], _) => (2, 1),
-            ([b'*', b'/', ..], 1..) => (2, -1),
-            ([], 1..) => fail!(SYNTAX_ERROR, "unterminated /* comment"),
-            (_, 1..) | ([b' ' | 9..=13, ..], _) => (1, 0),
-            (rest @ [b'-', b'-', ..], _) => (span(rest, |byte| !matches!(byte, b'\n' | b'\r')), 0),
+        match &text.as_bytes()[length..] {
+            [b'/', b'*', ..] => {
+                depth += 1;
+                length += 2;
+            }
+            [b'*', b'/', ..] if depth > 0 => {
+                depth -= 1;
+                length += 2;
+            }
+            [] if depth > 0 => fail!(SYNTAX_ERROR, "unterminated /* comment"),
+            _ if depth > 0 => length += 1,
+            [b' ' | b'\t'..=b'\r', ..] => length += 1,
+            rest @ [b'-', b'-', ..] => {
+                length += count_leading(rest, |byte| !matches!(byte, b'\n' | b'\r'))
+            }
             _ => return Ok(length),
-        };
-        (length, depth) = (length + step, depth + nesting);
+        }
     }
 }
 
-fn span(bytes: &[u8], belongs: fn(&u8) -> bool) -> usize {
+fn count_leading(bytes: &[u8], belongs: fn(&u8) -> bool) -> usize {
     bytes.iter().take_while(|byte| belongs(byte)).count()
 }
 
@@ -117,14 +141,13 @@ fn is_name_byte(byte: &u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | 128..)
 }
 
-/// Returns the kind, the content and the length of the first token.
-fn token(text: &str) -> Result<(TokenKind, String, usize)> {
+/// Reads the token at the start of a text.
+fn token(text: &str) -> Result<Lexeme> {
     let bytes = text.as_bytes();
     let (kind, length) = match bytes {
-        [b'\'' | b'"', ..] => return quoted(bytes, 0, false),
-        [b'e' | b'E' | b'n' | b'N', b'\'', ..] => {
-            return quoted(bytes, 1, text.starts_with(['e', 'E']));
-        }
+        [b'\'' | b'"', ..] => return quoted(bytes, 0, Backslash::Literal),
+        [b'e' | b'E', b'\'', ..] => return quoted(bytes, 1, Backslash::Escape),
+        [b'n' | b'N', b'\'', ..] => return quoted(bytes, 1, Backslash::Literal),
         [b'u' | b'U', b'&', b'\'' | b'"', ..] | [b'b' | b'B' | b'x' | b'X', b'\'', ..] => {
             fail!(
                 FEATURE_NOT_SUPPORTED,
@@ -132,24 +155,30 @@ fn token(text: &str) -> Result<(TokenKind, String, usize)> {
             )
         }
         [b'$', b'0'..=b'9', ..] => {
-            let length = 1 + span(&bytes[1..], u8::is_ascii_digit);
-            return Ok((TokenKind::Parameter, text[1..length].to_owned(), length));
+            let length = 1 + count_leading(&bytes[1..], u8::is_ascii_digit);
+            return Ok(Lexeme {
+                kind: TokenKind::Parameter,
+                content: text[1..length].to_owned(),
+                length,
+            });
         }
-        [b'$', rest @ ..] if rest.get(span(rest, is_name_byte)) == Some(&b'$') => {
-            let (tag, rest) = text.split_at(span(rest, is_name_byte) + 2);
+
+        // A string between two equal tags, such as `$x$it's$x$`.
+        [b'$', rest @ ..] if rest.get(count_leading(rest, is_name_byte)) == Some(&b'$') => {
+            let (tag, rest) = text.split_at(count_leading(rest, is_name_byte) + 2);
             let Some(length) = rest.find(tag) else {
                 fail!(SYNTAX_ERROR, "unterminated dollar-quoted string")
             };
-            return Ok((
-                TokenKind::String,
-                rest[..length].to_owned(),
-                length + 2 * tag.len(),
-            ));
+            return Ok(Lexeme {
+                kind: TokenKind::String,
+                content: rest[..length].to_owned(),
+                length: length + 2 * tag.len(),
+            });
         }
         [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => (TokenKind::Number, number_length(bytes)?),
         [first, ..] if is_name_byte(first) => (
             TokenKind::Word,
-            span(bytes, |byte| is_name_byte(byte) || *byte == b'$'),
+            count_leading(bytes, |byte| is_name_byte(byte) || *byte == b'$'),
         ),
         [b':', b':', ..] => (TokenKind::Punctuation, 2),
         _ => match operator_length(bytes) {
@@ -163,11 +192,15 @@ fn token(text: &str) -> Result<(TokenKind, String, usize)> {
     } else {
         &text[..length]
     };
-    Ok((kind, content.to_ascii_lowercase(), length))
+    Ok(Lexeme {
+        kind,
+        content: content.to_ascii_lowercase(),
+        length,
+    })
 }
 
 fn number_length(bytes: &[u8]) -> Result<usize> {
-    let digits_end = |start: usize| start + span(&bytes[start..], u8::is_ascii_digit);
+    let digits_end = |start: usize| start + count_leading(&bytes[start..], u8::is_ascii_digit);
     let mut length = digits_end(0);
     if bytes.get(length) == Some(&b'.') {
         length = digits_end(length + 1);
@@ -183,6 +216,7 @@ fn number_length(bytes: &[u8]) -> Result<usize> {
     Ok(length)
 }
 
+/// Returns the length of the operator at the start, or 0. A comment ends an operator.
 fn operator_length(bytes: &[u8]) -> usize {
     let continues = |index: &usize| match &bytes[*index..] {
         [] | [b'-', b'-', ..] | [b'/', b'*', ..] => false,
@@ -196,86 +230,4 @@ fn operator_length(bytes: &[u8]) -> usize {
         }
     }
     length
-}
-
-fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, String, usize)> {
-    let quote = bytes[prefix];
-    let mut content = Vec::new();
-    let mut length = prefix + 1;
-    loop {
-        length += match &bytes[length..] {
-            [] => fail!(
-                SYNTAX_ERROR,
-                "unterminated quoted {}",
-                if quote == b'"' {
-                    "identifier"
-                } else {
-                    "string"
-                }
-            ),
-            [b'\\', rest @ ..] if has_escapes => {
-                1 + unescape(rest, &mut content)
-                    .ok_or_else(|| error!(SYNTAX_ERROR, "invalid escape in a string"))?
-            }
-            [first, rest @ ..] if *first == quote && rest.first() != Some(&quote) => break,
-            [byte, ..] => {
-                content.push(*byte);
-                1 + usize::from(*byte == quote)
-            }
-        };
-    }
-
-    let Some(content) = String::from_utf8(content)
-        .ok()
-        .filter(|content| !content.contains('\0'))
-    else {
-        fail!(
-            CHARACTER_NOT_IN_REPERTOIRE,
-            "invalid byte sequence for encoding \"UTF8\""
-        )
-    };
-
-    Ok((
-        if quote == b'"' {
-            TokenKind::QuotedName
-        } else {
-            TokenKind::String
-        },
-        content,
-        length + 1,
-    ))
-}
-
-/// Appends what the escape after a backslash stands for, and returns its length.
-fn unescape(bytes: &[u8], out: &mut Vec<u8>) -> Option<usize> {
-    let number = |start: usize, max_digits: usize, radix: u32| {
-        let digits = bytes[start..]
-            .iter()
-            .take(max_digits)
-            .map_while(|byte| char::from(*byte).to_digit(radix));
-        digits.fold((0, start), |(number, length), digit| {
-            (number * radix + digit, length + 1)
-        })
-    };
-
-    let (byte, length) = match *bytes.first()? {
-        letter @ (b'u' | b'U') => {
-            let digits = if letter == b'u' { 4 } else { 8 };
-            let (code, length) = number(1, digits, 16);
-            out.extend_from_slice(char::from_u32(code)?.encode_utf8(&mut [0; 4]).as_bytes());
-            return (length > digits).then_some(length);
-        }
-        b'x' if bytes.get(1).is_some_and(u8::is_ascii_hexdigit) => number(1, 2, 16),
-        b'0'..=b'7' => number(0, 3, 8),
-        byte => (
-            b"bfnrt"
-                .iter()
-                .position(|letter| *letter == byte)
-                .map_or(byte, |index| b"\x08\x0c\n\r\t"[index])
-                .into(),
-            1,
-        ),
-    };
-    out.push(byte as u8);
-    Some(length)
 }

@@ -1,4 +1,7 @@
 //! The position in the tokens, and the limits on the size of a tree.
+//!
+//! The parser is recursive descent. A phrase is a sequence of keywords and symbols with spaces
+//! between them, such as `"within group ("`.
 use super::{
     Token, TokenKind,
     keywords::is_reserved,
@@ -11,7 +14,10 @@ use crate::{
 };
 
 const MAX_HEIGHT: usize = 1000;
-/// The maximum number of queries, items of `FROM` and `GROUP BY`, and windows. It bounds the size of a plan.
+/// The longest path is `database.schema.table.column`.
+const MAX_PATH_NAMES: usize = 4;
+/// The maximum number of queries, items of `FROM` and `GROUP BY`, and windows. It bounds the size
+/// of a plan.
 const MAX_RELATIONS: usize = 1000;
 
 pub(super) struct Parser<'a> {
@@ -19,7 +25,9 @@ pub(super) struct Parser<'a> {
     tokens: Vec<Token>,
     /// For each opening parenthesis, the number of tokens up to its partner.
     spans: Vec<usize>,
+    /// The index of the next token.
     pub position: usize,
+    /// The number of unfinished rules that can recurse.
     depth: usize,
     relations: usize,
     /// The greatest height of a node in what is being measured.
@@ -29,21 +37,7 @@ pub(super) struct Parser<'a> {
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Result<Self> {
         let tokens = tokenize(text)?;
-        let mut spans = vec![0; tokens.len()];
-        let mut open = Vec::new();
-        for (index, token) in tokens
-            .iter()
-            .enumerate()
-            .filter(|(_, token)| token.kind == TokenKind::Punctuation)
-        {
-            if token.text == "(" {
-                open.push(index);
-            } else if token.text == ")"
-                && let Some(start) = open.pop()
-            {
-                spans[start] = index - start;
-            }
-        }
+        let spans = parenthesis_spans(&tokens);
 
         Ok(Self {
             text,
@@ -113,6 +107,7 @@ impl<'a> Parser<'a> {
             .map(|(_, meaning)| *meaning)
     }
 
+    /// Consumes a phrase, or fails at its first word that does not come next.
     pub(super) fn expect(&mut self, phrase: &str) -> Result<()> {
         if phrase.split(' ').all(|word| self.eat(word)) {
             Ok(())
@@ -129,6 +124,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Returns a syntax error at the next token.
     pub(super) fn unexpected(&self) -> Error {
         match self.tokens.get(self.position) {
             Some(token) => {
@@ -143,12 +139,16 @@ impl<'a> Parser<'a> {
         .at(self.at())
     }
 
-    /// Fails if one of these phrases of PostgreSQL comes next.
+    /// Fails if one of these phrases comes next, which PostgreSQL accepts and this engine does not.
     pub(super) fn refuse(&mut self, phrases: &[&str]) -> Result<()> {
         let at = self.at();
         match phrases.iter().find(|phrase| self.eat(phrase)) {
             Some(phrase) => {
-                fail!(FEATURE_NOT_SUPPORTED @ at, "{} is not supported here", phrase.to_ascii_uppercase())
+                fail!(
+                    FEATURE_NOT_SUPPORTED @ at,
+                    "{} is not supported here",
+                    phrase.to_ascii_uppercase()
+                )
             }
             None => Ok(()),
         }
@@ -171,6 +171,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Reads a name that is quoted or not reserved.
     pub(super) fn name(&mut self) -> Result<String> {
         if self.is_at_name() {
             Ok(self.advance())
@@ -181,16 +182,18 @@ impl<'a> Parser<'a> {
 
     /// Reads names with dots between them, up to a `.*`.
     pub(super) fn path(&mut self) -> Result<Vec<String>> {
+        // These reserved words are also the names of functions.
         let is_function = matches!(
             (self.peek(0), self.peek(1)),
             ("left" | "right" | "overlaps" | "current_schema", "(")
         );
+
         let mut path = vec![if is_function {
             self.advance()
         } else {
             self.name()?
         }];
-        while path.len() < 4 && self.peek(1) != "*" && self.eat(".") {
+        while path.len() < MAX_PATH_NAMES && self.peek(1) != "*" && self.eat(".") {
             path.push(self.label()?);
         }
         Ok(path)
@@ -211,7 +214,8 @@ impl<'a> Parser<'a> {
     ) -> Result<Vec<T>> {
         self.expect("(")?;
         let items = self.list(item)?;
-        self.expect(")").map(|()| items)
+        self.expect(")")?;
+        Ok(items)
     }
 
     /// Whether a query comes next, and not an expression or a join that starts with a subquery.
@@ -226,6 +230,7 @@ impl<'a> Parser<'a> {
             return false;
         }
 
+        // What follows each closing parenthesis tells `(SELECT 1) UNION ...` from `(SELECT 1) + 2`.
         (0..open).all(|ahead| {
             let after = self.peek(ahead + self.spans[self.position + ahead] + 1);
             matches!(
@@ -235,7 +240,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// Runs a rule that can reach itself.
+    /// Runs a rule that can recurse, and limits the depth.
     pub(super) fn nested<T>(&mut self, rule: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.depth += 1;
         self.check_height(self.depth)?;
@@ -255,6 +260,7 @@ impl<'a> Parser<'a> {
         Ok(result)
     }
 
+    /// Builds a node, unless the tree would get too high.
     pub(super) fn node(&mut self, form: Form, operands: Vec<Node>, at: usize) -> Result<Node> {
         let below = operands
             .iter()
@@ -269,14 +275,19 @@ impl<'a> Parser<'a> {
         })
     }
 
+    /// Returns and records the height of a node whose tallest child has the height `below`.
     pub(super) fn height_above(&mut self, below: usize) -> Result<usize> {
         self.max_height = self.max_height.max(below + 1);
-        self.check_height(below + 1).map(|()| below + 1)
+        self.check_height(below + 1)?;
+        Ok(below + 1)
     }
 
     fn check_height(&self, height: usize) -> Result<()> {
         if height > MAX_HEIGHT {
-            fail!(STATEMENT_TOO_COMPLEX @ self.at(), "the statement is nested more than {MAX_HEIGHT} levels deep");
+            fail!(
+                STATEMENT_TOO_COMPLEX @ self.at(),
+                "the statement is nested more than {MAX_HEIGHT} levels deep"
+            );
         }
         Ok(())
     }
@@ -284,8 +295,28 @@ impl<'a> Parser<'a> {
     pub(super) fn count_relation(&mut self) -> Result<()> {
         self.relations += 1;
         if self.relations > MAX_RELATIONS {
-            fail!(STATEMENT_TOO_COMPLEX @ self.at(), "the statement has more than {MAX_RELATIONS} queries, tables, group keys and windows");
+            fail!(
+                STATEMENT_TOO_COMPLEX @ self.at(),
+                "the statement has more than {MAX_RELATIONS} queries, tables, group keys and \
+                 windows"
+            );
         }
         Ok(())
     }
+}
+
+fn parenthesis_spans(tokens: &[Token]) -> Vec<usize> {
+    let mut spans = vec![0; tokens.len()];
+    let mut open = Vec::new();
+
+    for (index, token) in tokens.iter().enumerate() {
+        match (token.kind, token.text.as_str()) {
+            (TokenKind::Punctuation, "(") => open.push(index),
+            (TokenKind::Punctuation, ")") if let Some(start) = open.pop() => {
+                spans[start] = index - start
+            }
+            _ => {}
+        }
+    }
+    spans
 }

@@ -10,6 +10,7 @@ pub(crate) struct Node {
     pub height: usize,
 }
 
+/// The kind of an expression, and what its operands mean.
 pub(crate) enum Form {
     Literal(Value, Type),
     /// The text of a number, with its sign.
@@ -41,6 +42,7 @@ pub(crate) enum Form {
     Case {
         has_subject: bool,
     },
+    /// The target type and its modifier.
     Cast(Type, i32),
     Collate,
     Array,
@@ -126,6 +128,7 @@ pub(crate) enum FrameUnit {
     Groups,
 }
 
+/// The start or the end of a frame. The order of the variants is that of their rows.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(crate) enum FrameBound {
     UnboundedPreceding,
@@ -171,6 +174,7 @@ impl Query {
 pub(crate) struct CommonTable {
     pub alias: Alias,
     pub query: Query,
+    /// Whether the clause is `WITH RECURSIVE`.
     pub may_recurse: bool,
     pub is_materialized: bool,
 }
@@ -250,6 +254,7 @@ pub(crate) enum JoinKind {
 
 pub(crate) enum JoinCondition {
     On(Node),
+    /// A cross join has an empty list.
     Using(Vec<String>),
     Natural,
 }

@@ -6,10 +6,17 @@ use super::{
 };
 use crate::{
     Interval, Result, SqlState, Type, Value,
-    data::interval,
+    data::{MODIFIER_OFFSET, NO_MODIFIER, interval},
     error::{error, fail},
 };
 
+/// Times have microseconds. A higher precision is reduced to this one.
+pub(super) const MAX_TIME_PRECISION: i32 = 6;
+
+/// The units that can follow an interval, as in `INTERVAL '3' DAY`.
+const INTERVAL_FIELDS: &[&str] = &["year", "month", "day", "hour", "minute", "second"];
+
+/// The spellings that differ from the names in `pg_type`. A phrase comes before its prefixes.
 const SQL_NAMES: &[(&str, Type)] = &[
     ("boolean", Type::Bool),
     ("smallint", Type::Int2),
@@ -53,49 +60,39 @@ const UNSUPPORTED: &[&str] = &[
 ];
 
 impl Parser<'_> {
+    /// Reads a type such as `numeric(5, 2)[]`. Returns it and its modifier.
     pub(super) fn type_name(&mut self) -> Result<(Type, i32)> {
         let at = self.at();
         let has_default_length = matches!(self.peek(0), "char" | "character");
-        let mut kind = self.base_type()?;
+        let kind = self.base_type()?;
         if kind == Type::Numeric && [self.peek(0), self.peek(2), self.peek(3)] == ["(", ",", "-"] {
             fail!(FEATURE_NOT_SUPPORTED @ at, "a negative scale is not supported");
         }
 
-        let numbers = if self.peek(0) == "(" {
+        let mut numbers = if self.peek(0) == "(" {
             self.list_in_parentheses(Self::small_number)?
         } else {
             Vec::new()
         };
-        let modifier = match (kind, numbers.as_slice()) {
-            (Type::Bpchar, []) if has_default_length => 5,
-            (_, []) | (Type::Float8, [25..=53]) => -1,
-            (Type::Float8, [1..=24]) => {
-                kind = Type::Float4;
-                -1
-            }
-            (Type::Numeric, [precision @ 1..=1000]) => (precision << 16) + 4,
-            (Type::Numeric, [precision @ 1..=1000, scale @ 0..=1000]) => {
-                (precision << 16) + scale + 4
-            }
-            (Type::Varchar | Type::Bpchar, [length @ 1..=10_485_760]) => length + 4,
-            (Type::Time | Type::Timestamp | Type::TimestampTz, [precision]) => *precision.min(&6),
-            (Type::Interval, _) => {
-                fail!(FEATURE_NOT_SUPPORTED @ at, "the precision of an interval cannot be set")
-            }
-            _ => fail!(INVALID_PARAMETER_VALUE @ at, "invalid type modifier for type {kind}"),
-        };
+        if kind == Type::Bpchar && has_default_length && numbers.is_empty() {
+            numbers.push(1);
+        }
+        let (mut kind, modifier) = with_modifier(kind, &numbers).map_err(|error| error.at(at))?;
 
         if kind == Type::Timestamp && self.eat("with time zone") {
             kind = Type::TimestampTz;
         } else if matches!(kind, Type::Time | Type::Timestamp) && !self.eat("without time zone") {
             self.refuse(&["with time zone"])?;
         } else if kind == Type::Interval {
-            self.refuse(&["year", "month", "day", "hour", "minute", "second"])?;
+            self.refuse(INTERVAL_FIELDS)?;
         }
 
         let mut is_array = self.eat("array");
         while self.eat("[") {
-            self.position += usize::from(self.kind(0) == Some(TokenKind::Number));
+            // As in PostgreSQL, a declared size is ignored.
+            if self.kind(0) == Some(TokenKind::Number) {
+                self.position += 1;
+            }
             self.expect("]")?;
             is_array = true;
         }
@@ -140,6 +137,9 @@ impl Parser<'_> {
     pub(super) fn typed_literal(&mut self) -> Result<Option<Node>> {
         let start = self.position;
         let at = self.at();
+
+        // A name directly before a string must be a type. `numeric(3, 1) '1.5'` begins like a call,
+        // so it is tried as a type, and the parser backs up if no string follows.
         let is_certain = self.kind(1) == Some(TokenKind::String);
         if !is_certain
             && self.peek(0) != "pg_catalog"
@@ -152,7 +152,7 @@ impl Parser<'_> {
         }
 
         let (kind, modifier) = match self.type_name() {
-            Ok((kind, _)) if is_certain => (kind, -1),
+            Ok((kind, _)) if is_certain => (kind, NO_MODIFIER),
             Ok(kind) if self.kind(0) == Some(TokenKind::String) => kind,
             Err(error) if is_certain || error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
                 return Err(error);
@@ -169,26 +169,48 @@ impl Parser<'_> {
         if kind == Type::Interval
             && let Some((unit, length)) = interval::unit(self.peek(0))
             && unit == self.peek(0)
-            && matches!(
-                unit,
-                "year" | "month" | "day" | "hour" | "minute" | "second"
-            )
+            && INTERVAL_FIELDS.contains(&unit)
         {
             self.position += 1;
             self.refuse(&["to", "("])?;
             let interval = Interval::parse(&text, unit).map_err(|error| error.at(text_at))?;
-            form = Form::Literal(
-                Value::Interval(if unit == "second" {
-                    interval
-                } else {
-                    interval.truncated(length)
-                }),
-                kind,
-            );
+            // Fields smaller than the unit are dropped, except for fractions of a second.
+            let interval = if unit == "second" {
+                interval
+            } else {
+                interval.truncated(length)
+            };
+            form = Form::Literal(Value::Interval(interval), kind);
         }
 
         let literal = self.node(form, Vec::new(), text_at)?;
         self.node(Form::Cast(kind, modifier), vec![literal], at)
             .map(Some)
     }
+}
+
+/// Encodes the numbers after a type's name as PostgreSQL's type modifier.
+fn with_modifier(kind: Type, numbers: &[i32]) -> Result<(Type, i32)> {
+    let modifier = match (kind, numbers) {
+        // In `float(p)`, the bits of the mantissa choose the type.
+        (Type::Float8, [1..=24]) => return Ok((Type::Float4, NO_MODIFIER)),
+        (_, []) | (Type::Float8, [25..=53]) => NO_MODIFIER,
+        (Type::Numeric, [precision @ 1..=1000]) => (precision << 16) + MODIFIER_OFFSET,
+        (Type::Numeric, [precision @ 1..=1000, scale @ 0..=1000]) => {
+            (precision << 16) + scale + MODIFIER_OFFSET
+        }
+        (Type::Varchar | Type::Bpchar, [length @ 1..=10_485_760]) => length + MODIFIER_OFFSET,
+        (Type::Time | Type::Timestamp | Type::TimestampTz, [precision]) => {
+            MAX_TIME_PRECISION.min(*precision)
+        }
+        (Type::Interval, _) => fail!(
+            FEATURE_NOT_SUPPORTED,
+            "the precision of an interval cannot be set"
+        ),
+        _ => fail!(
+            INVALID_PARAMETER_VALUE,
+            "invalid type modifier for type {kind}"
+        ),
+    };
+    Ok((kind, modifier))
 }

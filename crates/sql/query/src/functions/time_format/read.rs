@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
                 }
             }
             "YYYY" => self.date.year = self.number(width(4), i64::MAX)?,
-            "YY" => self.date.year = full_year(self.number(width(2), i64::MAX)?),
+            "YY" => self.date.year = calendar::full_year(self.number(width(2), i64::MAX)?),
             "MM" => self.date.month = self.number(width(2), 12)?.max(1),
             "DD" => self.date.day = self.number(width(2), 31)?.max(1),
             "MONTH" => self.date.month = self.word(&MONTHS, MAX_NAME_LENGTH)? + 1,
@@ -212,14 +212,5 @@ impl<'a> Reader<'a> {
             INVALID_DATETIME_FORMAT,
             "\"{}\" does not match the template", self.rest
         )
-    }
-}
-
-/// Places a year of two digits between 1970 and 2069.
-fn full_year(year: i64) -> i64 {
-    match year {
-        ..70 => 2000 + year,
-        70..100 => 1900 + year,
-        _ => year,
     }
 }
