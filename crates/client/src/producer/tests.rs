@@ -1,13 +1,16 @@
 //! A producer and a broker that does as it is told.
 use super::*;
-use crate::{Config as ClientConfig, fake};
+use crate::{Address, Config as ClientConfig, fake};
+use base::{NodeId, TopicId};
 use protocol::{
-    ApiKey, InitProducerIdResponse, Message as _, MetadataRequest, MetadataResponse,
+    ApiKey, ErrorCode, InitProducerIdResponse, Message as _, MetadataRequest, MetadataResponse,
+    ProduceRequest, ProduceResponse,
     metadata::response::{
         MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
     },
-    produce::response::PartitionProduceResponse,
+    produce::response::{PartitionProduceResponse, TopicProduceResponse},
 };
+use std::sync::Mutex;
 use tokio::sync::watch;
 
 /// What the broker says of the topic `t`, and what it does when it gets a record for it.
@@ -35,7 +38,8 @@ impl Default for OnProduce {
     }
 }
 
-/// How often the broker was asked about topics, how often it might create them, and how often it got records.
+/// How often the broker was asked about topics, how often it might create them, and how often it
+/// got records.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReceivedRequest {
     metadata: usize,
@@ -651,8 +655,8 @@ async fn other_clients_cannot_close_the_connection_of_a_producer_without_idempot
     soon(own.request(&request)).await.unwrap();
 }
 
-/// A call that may not wait finds the topic once somebody has asked for it, and those before it ask no more often than
-/// the back-off allows.
+/// A call that may not wait finds the topic once somebody has asked for it, and those before it ask
+/// no more often than the back-off allows.
 #[tokio::test]
 async fn a_send_that_may_not_wait_finds_the_topic_soon() {
     let config = Config {
