@@ -1,21 +1,24 @@
 //! Resets the committed offsets of a group in two steps, so that a person can confirm in between.
 //!
-//! [`Plan::new`] computes the new offsets and changes nothing. [`Plan::execute`] commits exactly these offsets.
+//! [`Plan::new`] computes the new offsets and changes nothing. [`Plan::execute`] commits exactly
+//! these offsets.
+//!
+//! Kafka's tools choose the partitions and check the group in their own ways. They call the same
+//! [`resolve`] and [`commit`] as a plan does, with [`Rules::KAFKA`].
+mod resolution;
+
 use crate::{
-    PartitionSelection,
-    groups::{self, Position},
+    PartitionSelection, groups,
     topic_role::{Role, role_of},
 };
 use base::CollectOrdered;
 use client::{
     Admin, ErrorCode, TopicPartition,
-    admin::{CommittedOffset, GroupState, GroupType, IsolationLevel, OffsetSpec},
+    admin::{CommittedOffset, GroupState, GroupType},
 };
+pub use resolution::{Offsets, Resolution, Rules, list_offsets, resolve};
 use serde::{Serialize, Serializer};
-use std::{
-    cmp::Ordering,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::collections::{BTreeMap, BTreeSet};
 use terminal::counted;
 
 /// Why offsets cannot be reset.
@@ -62,8 +65,17 @@ pub enum Target {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     group: String,
-    is_share_group: bool,
+    kind: OffsetKind,
     offsets: Vec<NewOffset>,
+}
+
+/// Which offsets of a group are reset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetKind {
+    /// The committed offsets of a consumer group or a streams group.
+    Committed,
+    /// The start offsets of a share group.
+    ShareStart,
 }
 
 /// The planned change of one partition.
@@ -82,6 +94,21 @@ pub struct NewOffset {
     /// Set if the requested offset is outside the log.
     #[serde(rename = "note", skip_serializing_if = "Option::is_none")]
     pub clamped_to: Option<LogBound>,
+}
+
+impl From<&Resolution> for NewOffset {
+    fn from(resolution: &Resolution) -> Self {
+        Self {
+            topic: resolution.at.topic.to_string(),
+            partition: resolution.at.partition,
+            current_offset: resolution.current,
+            new_offset: resolution.offset,
+            change: resolution
+                .current
+                .map(|current| resolution.offset - current),
+            clamped_to: resolution.clamped_to(),
+        }
+    }
 }
 
 /// The end of a log that replaces an offset beyond it.
@@ -110,60 +137,59 @@ impl Serialize for LogBound {
 }
 
 impl Plan {
-    /// Computes the new offsets of the selected partitions. Without a selection, these are the partitions of
-    /// [`Target::Each`], or else all with a committed offset. The group need not exist.
+    /// Computes the new offsets of the selected partitions. Without a selection, these are the
+    /// partitions of [`Target::Each`], or else all with a committed offset. The group need not
+    /// exist.
     pub async fn new(
         admin: &Admin,
         group: &str,
         selections: &[PartitionSelection],
         target: &Target,
     ) -> Result<Self, Error> {
-        let is_share_group = check_unused(admin, group).await? == Some(GroupType::Share);
-        Self::of_kind(admin, group, is_share_group, selections, target).await
+        let kind = match check_unused(admin, group).await? {
+            Some(GroupType::Share) => OffsetKind::ShareStart,
+            _ => OffsetKind::Committed,
+        };
+        Self::of_kind(admin, group, kind, selections, target).await
     }
 
-    /// Like [`Plan::new`], for a caller that has dealt with the members of the group. It is no share group.
+    /// Like [`Plan::new`], for a caller that has dealt with the members of the group. It is no
+    /// share group.
     pub(crate) async fn compute(
         admin: &Admin,
         group: &str,
         selections: &[PartitionSelection],
         target: &Target,
     ) -> Result<Self, Error> {
-        Self::of_kind(admin, group, false, selections, target).await
+        Self::of_kind(admin, group, OffsetKind::Committed, selections, target).await
     }
 
     async fn of_kind(
         admin: &Admin,
         group: &str,
-        is_share_group: bool,
+        kind: OffsetKind,
         selections: &[PartitionSelection],
         target: &Target,
     ) -> Result<Self, Error> {
-        let mut current =
-            match groups::positions(admin, group, is_share_group.then_some(GroupType::Share)).await
-            {
-                Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
-                    BTreeMap::new()
-                }
-                positions => positions?,
-            };
+        let current = current_offsets(admin, group, kind).await?;
 
-        // An application of Streams would process the records in its repartition topics twice, or skip them.
-        if selections.is_empty() && !matches!(target, Target::Each(_)) {
-            current.retain(|at, _| role_of(group, &at.topic, true) != Some(Role::Repartition));
+        let mut partitions = BTreeSet::new();
+        for selection in selections {
+            partitions.extend(selection.resolve(admin).await?);
+        }
+        if selections.is_empty() {
+            partitions = default_partitions(group, &current, target);
         }
 
-        let offsets = new_offsets(
-            &fetch_offsets(admin, &current, selections, target).await?,
-            target,
-        );
+        let resolutions = resolve(admin, &partitions, &current, target, Rules::MAINSTEM).await?;
+        let offsets: Vec<_> = resolutions.iter().map(NewOffset::from).collect();
         if offsets.is_empty() {
             return Err(Error::NoOffsets(group.to_owned()));
         }
 
         Ok(Self {
             group: group.to_owned(),
-            is_share_group,
+            kind,
             offsets,
         })
     }
@@ -173,85 +199,46 @@ impl Plan {
         &self.offsets
     }
 
-    /// Commits the new offsets. A share group gets them as its start offsets, and forgets its delivery counts in these partitions.
+    /// Commits the new offsets. A share group gets them as its start offsets, and forgets its
+    /// delivery counts in these partitions.
     pub async fn execute(&self, admin: &Admin) -> Result<(), Error> {
         let offsets = self.offsets.iter().map(|new| {
-            (
-                TopicPartition::new(new.topic.as_str(), new.partition),
-                new.new_offset,
-            )
+            let at = TopicPartition::new(new.topic.as_str(), new.partition);
+            (at, new.new_offset)
         });
-        let results = match self.is_share_group {
-            true => {
-                admin
-                    .alter_share_group_offsets(&self.group, &offsets.collect_map())
-                    .await
-            }
-            false => {
-                let committed = |(at, offset)| {
-                    (
-                        at,
-                        CommittedOffset {
-                            offset,
-                            leader_epoch: -1,
-                            metadata: String::new(),
-                        },
-                    )
-                };
-                admin
-                    .alter_group_offsets(&self.group, &offsets.map(committed).collect_map())
-                    .await
-            }
-        };
-        results.all::<Vec<_>>()?;
-        Ok(())
+        Ok(commit(admin, &self.group, self.kind, &offsets.collect_map()).await?)
     }
 }
 
-/// The offsets of a partition before the change.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct PartitionOffsets {
-    current: Option<i64>,
-    earliest: i64,
-    latest: i64,
-    /// Offset of the requested time.
-    at_time: Option<i64>,
-}
-
-/// Returns the new offset of each partition. It is always within the log.
-fn new_offsets(
-    partitions: &BTreeMap<TopicPartition, PartitionOffsets>,
-    target: &Target,
-) -> Vec<NewOffset> {
-    let planned = |(at, known): (&TopicPartition, &PartitionOffsets)| {
-        let wanted = match target {
-            Target::Earliest => known.earliest,
-            Target::Latest => known.latest,
-            Target::Current => known.current.unwrap_or(known.latest),
-            Target::Offset(offset) => *offset,
-            Target::Time(_) => known.at_time.unwrap_or(known.latest),
-            Target::Shift(count) => known.current?.saturating_add(*count),
-            Target::Each(offsets) => *offsets.get(at)?,
-        };
-
-        let new_offset = wanted.max(known.earliest).min(known.latest);
-        Some(NewOffset {
-            topic: at.topic.to_string(),
-            partition: at.partition,
-            current_offset: known.current,
-            new_offset,
-            change: known.current.map(|current| new_offset - current),
-            clamped_to: match new_offset.cmp(&wanted) {
-                Ordering::Less => Some(LogBound::End),
-                Ordering::Greater => Some(LogBound::Start),
-                Ordering::Equal => None,
-            },
-        })
+/// Gives a group these offsets. Fails if any partition is refused.
+pub async fn commit(
+    admin: &Admin,
+    group: &str,
+    kind: OffsetKind,
+    offsets: &Offsets,
+) -> Result<(), client::Error> {
+    let results = match kind {
+        OffsetKind::ShareStart => admin.alter_share_group_offsets(group, offsets).await,
+        OffsetKind::Committed => {
+            let without_epoch = |offset| CommittedOffset {
+                offset,
+                leader_epoch: -1,
+                metadata: String::new(),
+            };
+            let committed = offsets
+                .iter()
+                .map(|(at, offset)| (at.clone(), without_epoch(*offset)))
+                .collect_map();
+            admin.alter_group_offsets(group, &committed).await
+        }
     };
-    partitions.iter().filter_map(planned).collect()
+
+    results.all::<Vec<_>>()?;
+    Ok(())
 }
 
-/// Fails if the group has members, because they would overwrite the new offsets. Returns its type, or `None` if it does not exist.
+/// Fails if the group has members, because they would overwrite the new offsets. Returns its type,
+/// or `None` if it does not exist.
 async fn check_unused(admin: &Admin, group: &str) -> Result<Option<GroupType>, Error> {
     let found = match groups::describe(admin, group).await {
         Ok(found) => found.description,
@@ -268,61 +255,35 @@ async fn check_unused(admin: &Admin, group: &str) -> Result<Option<GroupType>, E
     })
 }
 
-async fn fetch_offsets(
+async fn current_offsets(
     admin: &Admin,
-    committed: &BTreeMap<TopicPartition, Position>,
-    selections: &[PartitionSelection],
-    target: &Target,
-) -> Result<BTreeMap<TopicPartition, PartitionOffsets>, client::Error> {
-    let mut wanted: BTreeSet<TopicPartition> = BTreeSet::new();
-    for selection in selections {
-        wanted.extend(selection.resolve(admin).await?);
-    }
-
-    if selections.is_empty() {
-        match target {
-            Target::Each(offsets) => wanted.extend(offsets.keys().cloned()),
-            _ => wanted.extend(committed.keys().cloned()),
-        }
-    }
-
-    let mut offsets: BTreeMap<TopicPartition, PartitionOffsets> = BTreeMap::new();
-    for at in &wanted {
-        let current = committed.get(at).map(|committed| committed.offset);
-        offsets.insert(
-            at.clone(),
-            PartitionOffsets {
-                current,
-                ..PartitionOffsets::default()
-            },
-        );
-    }
-
-    let time = match target {
-        Target::Time(ms) => Some(OffsetSpec::Timestamp(*ms)),
-        _ => None,
+    group: &str,
+    kind: OffsetKind,
+) -> Result<Offsets, client::Error> {
+    let group_type = (kind == OffsetKind::ShareStart).then_some(GroupType::Share);
+    let positions = match groups::positions(admin, group, group_type).await {
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
+        positions => positions?,
     };
-    for spec in [OffsetSpec::Earliest, OffsetSpec::Latest]
+    Ok(positions
         .into_iter()
-        .chain(time)
-    {
-        let specs = wanted.iter().map(|at| (at.clone(), spec)).collect_map();
-        let listed: Vec<_> = admin
-            .list_offsets(&specs, IsolationLevel::ReadUncommitted)
-            .await
-            .all()?;
-        for (at, listed) in listed {
-            let (Some(partition), Some(offset)) = (offsets.get_mut(&at), listed.offset) else {
-                continue;
-            };
-            match spec {
-                OffsetSpec::Earliest => partition.earliest = offset,
-                OffsetSpec::Latest => partition.latest = offset,
-                _ => partition.at_time = Some(offset),
-            }
-        }
+        .map(|(at, position)| (at, position.offset))
+        .collect_map())
+}
+
+/// Returns the partitions to reset if none was selected.
+fn default_partitions(group: &str, current: &Offsets, target: &Target) -> BTreeSet<TopicPartition> {
+    if let Target::Each(offsets) = target {
+        return offsets.keys().cloned().collect_set();
     }
-    Ok(offsets)
+
+    // An application of Streams would process the records in its repartition topics twice, or skip
+    // them.
+    current
+        .keys()
+        .filter(|at| role_of(group, &at.topic, true) != Some(Role::Repartition))
+        .cloned()
+        .collect_set()
 }
 
 /// A line in a file of offsets that cannot be read.
@@ -333,7 +294,8 @@ pub struct ParseError {
     pub line: usize,
 }
 
-/// Reads lines of `topic,partition,offset`, as Kafka's own tool exports them, or JSON objects with these fields.
+/// Reads lines of `topic,partition,offset`, as Kafka's own tool exports them, or JSON objects with
+/// these fields.
 pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, ParseError> {
     let mut offsets = BTreeMap::new();
     let text = text.trim_start_matches('\u{feff}');
@@ -379,81 +341,6 @@ mod tests {
 
     fn at(partition: i32) -> TopicPartition {
         TopicPartition::new("t", partition)
-    }
-
-    #[test]
-    fn every_target_has_its_plan() {
-        let known = PartitionOffsets {
-            current: Some(15),
-            earliest: 10,
-            latest: 20,
-            at_time: Some(12),
-        };
-        let partitions = BTreeMap::from([
-            (at(0), known),
-            // This partition has no committed offset, and no record after the requested time.
-            (
-                at(1),
-                PartitionOffsets {
-                    current: None,
-                    at_time: None,
-                    ..known
-                },
-            ),
-        ]);
-
-        for (target, expected) in [
-            (
-                Target::Earliest,
-                &[(0, 10, Some(-5), None), (1, 10, None, None)][..],
-            ),
-            (
-                Target::Latest,
-                &[(0, 20, Some(5), None), (1, 20, None, None)],
-            ),
-            (
-                Target::Current,
-                &[(0, 15, Some(0), None), (1, 20, None, None)],
-            ),
-            (
-                Target::Offset(11),
-                &[(0, 11, Some(-4), None), (1, 11, None, None)],
-            ),
-            (
-                Target::Offset(99),
-                &[
-                    (0, 20, Some(5), Some("the log ends there")),
-                    (1, 20, None, Some("the log ends there")),
-                ],
-            ),
-            (
-                Target::Time(0),
-                &[(0, 12, Some(-3), None), (1, 20, None, None)],
-            ),
-            (Target::Shift(-2), &[(0, 13, Some(-2), None)]),
-            (
-                Target::Shift(i64::MIN),
-                &[(0, 10, Some(-5), Some("the log begins there"))],
-            ),
-            (
-                Target::Each([(at(1), 13), (at(7), 1)].into()),
-                &[(1, 13, None, None)],
-            ),
-        ] {
-            let planned = new_offsets(&partitions, &target);
-            let shown: Vec<_> = planned
-                .iter()
-                .map(|p| {
-                    (
-                        p.partition,
-                        p.new_offset,
-                        p.change,
-                        p.clamped_to.map(LogBound::note),
-                    )
-                })
-                .collect();
-            assert_eq!(shown, expected, "{target:?}");
-        }
     }
 
     #[test]

@@ -1,18 +1,17 @@
-//! `kafka-streams-application-reset`: moves the input offsets of an application, and deletes its internal topics.
+//! `kafka-streams-application-reset`: moves the input offsets of an application, and deletes its
+//! internal topics.
 //!
-//! Unlike Kafka's tool, it keeps a topic whose name also fits another application, unless `--internal-topics` names it.
+//! Unlike Kafka's tool, it keeps a topic whose name also fits another application, unless
+//! `--internal-topics` names it.
 use super::{
     Outcome, Stop, client,
     consumer_groups::times,
     options::{Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, split, value},
 };
-use ::client::{
-    Admin, ErrorCode, TopicPartition,
-    admin::{IsolationLevel, OffsetSpec},
-};
+use ::client::{Admin, ErrorCode, TopicPartition, admin::OffsetSpec};
 use base::CollectOrdered;
 use inspect::{
-    offset_reset::{NewOffset, Target, parse_offsets},
+    offset_reset::{self, NewOffset, Offsets, Target, parse_offsets},
     streams::{Application, Error, Reset, ResetOptions},
 };
 use std::{collections::BTreeMap, fs};
@@ -246,7 +245,8 @@ impl Goal {
         })
     }
 
-    /// Returns what Kafka's tool says when a partition goes to an end of its log in place of the target.
+    /// Returns what Kafka's tool says when a partition goes to an end of its log in place of the
+    /// target.
     fn remark(&self, offset: &NewOffset) -> Option<String> {
         let NewOffset {
             topic, partition, ..
@@ -278,20 +278,18 @@ impl Goal {
     }
 }
 
+/// Lists an offset for every partition: 0 if it has none.
 async fn list_offsets(
     admin: &Admin,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
-) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
-    let specs = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
-    let listed: Vec<_> = admin
-        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
-        .await
-        .all()?;
-    Ok(listed
-        .into_iter()
-        .map(|(at, listed)| (at, listed.offset.unwrap_or(0)))
-        .collect_map())
+) -> Result<Offsets, Stop> {
+    let partitions = partitions.iter().cloned().collect_set();
+    let found = offset_reset::list_offsets(admin, &partitions, spec).await?;
+
+    let mut offsets: Offsets = partitions.into_iter().map(|at| (at, 0)).collect_map();
+    offsets.extend(found);
+    Ok(offsets)
 }
 
 fn print_topics(inputs: &[String], intermediates: &[String], exists: &dyn Fn(&String) -> bool) {

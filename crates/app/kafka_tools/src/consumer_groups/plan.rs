@@ -1,10 +1,10 @@
 //! New offsets as CSV: what `--export` writes and `--from-file` reads.
 //!
 //! A line is `TOPIC,PARTITION,OFFSET` where the one group is named on the command line, else
-//! `GROUP,TOPIC,PARTITION,OFFSET`. Cells are quoted where Kafka's library does so: behind 24 characters it does not
-//! look whether there is a need.
-use super::reset::NewOffsets;
+//! `GROUP,TOPIC,PARTITION,OFFSET`. Cells are quoted where Kafka's library does so: above 24
+//! characters it does not look whether there is a need.
 use ::client::TopicPartition;
+use inspect::offset_reset::Offsets;
 use std::collections::BTreeMap;
 
 const MAX_UNQUOTED_LENGTH: usize = 24;
@@ -48,8 +48,8 @@ fn cells(line: &str) -> Option<Vec<String>> {
 }
 
 /// The new offsets by group, for the groups of the command line.
-pub(super) fn read(text: &str, groups: &[&str]) -> Result<BTreeMap<String, NewOffsets>, String> {
-    let mut plan: BTreeMap<String, NewOffsets> = BTreeMap::new();
+pub(super) fn read(text: &str, groups: &[&str]) -> Result<BTreeMap<String, Offsets>, String> {
+    let mut plan: BTreeMap<String, Offsets> = BTreeMap::new();
     let lines: Vec<&str> = text.trim_end_matches('\n').split('\n').collect();
     let of_one_group = match groups {
         [group]
@@ -124,7 +124,7 @@ mod tests {
         let of = |group: &str, topic: &str, partition, offset| {
             BTreeMap::from([(
                 group.to_owned(),
-                NewOffsets::from([(TopicPartition::new(topic, partition), offset)]),
+                Offsets::from([(TopicPartition::new(topic, partition), offset)]),
             )])
         };
 

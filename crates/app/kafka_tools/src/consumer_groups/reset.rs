@@ -1,5 +1,6 @@
-//! Computes the new offsets for `--reset-offsets`.
-use super::{Offsets, execution, plan, print_error, times};
+//! `--reset-offsets`: reads the options for [`inspect::offset_reset`], and prints its results as
+//! Kafka's tool does.
+use super::{execution, plan, print_error, times};
 use crate::{
     Outcome, Stop, errors,
     options::{Arguments, split},
@@ -7,9 +8,10 @@ use crate::{
 };
 use ::client::{
     Admin, Error, ErrorCode, TopicPartition,
-    admin::{CommittedOffset, DescribeGroupsOptions, GroupState, IsolationLevel, OffsetSpec},
+    admin::{DescribeGroupsOptions, GroupState, OffsetSpec},
 };
 use base::CollectOrdered;
+use inspect::offset_reset::{self, LogBound, OffsetKind, Offsets, Resolution, Rules, Target};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -148,31 +150,15 @@ async fn reset_one(args: &Arguments, admin: &Admin, group: &str) -> Result<Offse
     }
 
     check_partitions(admin, &wanted).await?;
-    let offsets = target(args, admin, group, wanted).await?;
-    let offsets: Offsets = offsets
-        .into_iter()
-        .map(|(at, offset)| {
-            (
-                at,
-                CommittedOffset {
-                    offset,
-                    leader_epoch: -1,
-                    metadata: String::new(),
-                },
-            )
-        })
-        .collect_map();
+    let offsets = new_offsets(args, admin, group, wanted).await?;
 
     if args.has("execute") {
-        admin
-            .alter_group_offsets(group, &offsets)
-            .await
-            .all::<Vec<_>>()?;
+        offset_reset::commit(admin, group, OffsetKind::Committed, &offsets).await?;
     }
     Ok(offsets)
 }
 
-pub(super) async fn committed(admin: &Admin, group: &str) -> Result<Offsets, Stop> {
+pub(super) async fn committed(admin: &Admin, group: &str) -> Result<super::Offsets, Stop> {
     admin
         .group_offsets(group)
         .await
@@ -233,79 +219,111 @@ pub(crate) async fn check_partitions(admin: &Admin, wanted: &Partitions) -> Outc
     Ok(())
 }
 
-pub(crate) type NewOffsets = BTreeMap<TopicPartition, i64>;
-
-pub(crate) async fn target(
+/// Returns the offsets that the scenario on the command line gives these partitions.
+pub(crate) async fn new_offsets(
     args: &Arguments,
     admin: &Admin,
     group: &str,
     wanted: Partitions,
-) -> Result<NewOffsets, Stop> {
-    if let Some(offset) = first_number(args, "to-offset")? {
-        return in_range(
-            admin,
-            wanted.into_iter().map(|at| (at, offset)).collect_map(),
-        )
-        .await;
+) -> Result<Offsets, Stop> {
+    let target = parse_target(args, group)?;
+
+    let mut current = Offsets::new();
+    if matches!(target, Target::Shift(_) | Target::Current) {
+        for (at, committed) in committed(admin, group).await? {
+            current.insert(at, committed.offset);
+        }
     }
 
+    if matches!(target, Target::Shift(_))
+        && let Some(at) = wanted.iter().find(|at| !current.contains_key(at))
+    {
+        return Err(args.usage_error(format!(
+            "Cannot shift offset for partition {}-{} since there is no current committed offset",
+            at.topic, at.partition
+        )));
+    }
+
+    // A file has its own partitions, whatever `--topic` says.
+    let wanted = match &target {
+        Target::Each(offsets) => offsets.keys().cloned().collect_set(),
+        _ => wanted,
+    };
+    resolve(admin, &wanted, &current, &target).await
+}
+
+/// Returns the new offsets, and warns of each that differs from what was asked for.
+pub(crate) async fn resolve(
+    admin: &Admin,
+    wanted: &Partitions,
+    current: &Offsets,
+    target: &Target,
+) -> Result<Offsets, Stop> {
+    let resolutions = offset_reset::resolve(admin, wanted, current, target, Rules::KAFKA)
+        .await
+        .map_err(|error| execution(&error))?;
+
+    let mut offsets = Offsets::new();
+    for resolution in resolutions {
+        print_warning(&resolution);
+        offsets.insert(resolution.at, resolution.offset);
+    }
+    Ok(offsets)
+}
+
+fn print_warning(resolution: &Resolution) {
+    let at = &resolution.at;
+    if resolution.is_time_after_log {
+        tell!(
+            "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
+            at.partition,
+            at.topic
+        );
+    }
+
+    let relation = match resolution.clamped_to() {
+        Some(LogBound::End) => "higher than latest",
+        Some(LogBound::Start) => "lower than earliest",
+        None => return,
+    };
+    complain!(
+        "WARN New offset ({}) is {relation} offset for topic partition {}-{}. Value will be set \
+         to {}.",
+        resolution.requested,
+        at.topic,
+        at.partition,
+        resolution.offset
+    );
+}
+
+fn parse_target(args: &Arguments, group: &str) -> Result<Target, Stop> {
+    if let Some(offset) = first_number(args, "to-offset")? {
+        return Ok(Target::Offset(offset));
+    }
     if args.has("to-earliest") {
-        return listed(admin, wanted, OffsetSpec::Earliest).await;
+        return Ok(Target::Earliest);
     }
     if args.has("to-latest") {
-        return listed(admin, wanted, OffsetSpec::Latest).await;
+        return Ok(Target::Latest);
     }
-
-    if let Some(by) = args.number::<i64>("shift-by")? {
-        let committed = committed(admin, group).await?;
-        let mut shifted = NewOffsets::new();
-        for at in wanted {
-            let Some(offset) = committed.get(&at) else {
-                let name = format!("{}-{}", at.topic, at.partition);
-                return Err(args.usage_error(format!(
-                    "Cannot shift offset for partition {name} since there is no current committed offset"
-                )));
-            };
-            shifted.insert(at, offset.offset.saturating_add(by));
-        }
-        return in_range(admin, shifted).await;
+    if let Some(count) = args.number("shift-by")? {
+        return Ok(Target::Shift(count));
     }
 
     if let Some(text) = args.all("to-datetime").next() {
-        return at_time(admin, wanted, times::date_time(text).map_err(Stop::Failed)?).await;
+        return Ok(Target::Time(times::date_time(text).map_err(Stop::Failed)?));
     }
     if let Some(text) = args.get("by-duration")? {
         let age = times::duration(text)
             .ok_or_else(|| Stop::failed("Text cannot be parsed to a Duration"))?;
-        return at_time(admin, wanted, times::before_now(age)).await;
+        return Ok(Target::Time(times::before_now(age)));
     }
 
     if let Some(file) = args.all("from-file").next() {
-        let text = fs::read_to_string(file).map_err(|_| {
-            Stop::Failed(format!("java.io.IOException: Unable to read file {file}"))
-        })?;
-        let groups: Vec<&str> = args.all("group").collect();
-        let Some(offsets) = plan::read(&text, &groups)
-            .map_err(Stop::Failed)?
-            .remove(group)
-        else {
-            print_error(&format!("No reset plan for group {group} found."))?;
-            return Ok(NewOffsets::new());
-        };
-        return in_range(admin, offsets).await;
+        return read_file(args, file, group).map(Target::Each);
     }
-
     if args.has("to-current") {
-        let committed = committed(admin, group).await?;
-        let (known, unknown): (BTreeSet<_>, BTreeSet<_>) = wanted
-            .into_iter()
-            .partition(|at| committed.contains_key(at));
-        let mut offsets = listed(admin, unknown, OffsetSpec::Latest).await?;
-        offsets.extend(known.into_iter().filter_map(|at| {
-            let offset = committed.get(&at)?.offset;
-            Some((at, offset))
-        }));
-        return Ok(offsets);
+        return Ok(Target::Current);
     }
 
     let scenarios = join(SCENARIOS.iter().map(|name| format!("[{name}]")), ", ");
@@ -314,83 +332,36 @@ pub(crate) async fn target(
     )))
 }
 
+/// Returns the group's offsets in the file of `--from-file`.
+fn read_file(args: &Arguments, file: &str, group: &str) -> Result<Offsets, Stop> {
+    let text = fs::read_to_string(file)
+        .map_err(|_| Stop::Failed(format!("java.io.IOException: Unable to read file {file}")))?;
+    let groups: Vec<&str> = args.all("group").collect();
+    let mut by_group = plan::read(&text, &groups).map_err(Stop::Failed)?;
+
+    let offsets = by_group.remove(group);
+    if offsets.is_none() {
+        print_error(&format!("No reset plan for group {group} found."))?;
+    }
+    Ok(offsets.unwrap_or_default())
+}
+
+/// Lists offsets as Kafka's tools show them: -1 if a partition has none.
 pub(crate) async fn listed(
     admin: &Admin,
     wanted: Partitions,
     spec: OffsetSpec,
-) -> Result<NewOffsets, Stop> {
-    let specs = wanted.into_iter().map(|at| (at, spec)).collect_map();
-    let offsets = admin
-        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+) -> Result<Offsets, Stop> {
+    let found = offset_reset::list_offsets(admin, &wanted, spec)
         .await
-        .all::<Vec<_>>();
-    let offsets = offsets.map_err(|error| execution(&error))?;
-    Ok(offsets
-        .into_iter()
-        .map(|(at, found)| (at, found.offset.unwrap_or(-1)))
-        .collect_map())
+        .map_err(|error| execution(&error))?;
+
+    let mut offsets: Offsets = wanted.into_iter().map(|at| (at, -1)).collect_map();
+    offsets.extend(found);
+    Ok(offsets)
 }
 
-/// A partition without a record at or after the time gets its log end offset.
-async fn at_time(admin: &Admin, wanted: Partitions, ms: i64) -> Result<NewOffsets, Stop> {
-    let found = listed(admin, wanted, OffsetSpec::Timestamp(ms)).await?;
-    let (mut found, none): (NewOffsets, NewOffsets) =
-        found.into_iter().partition(|(_, offset)| *offset >= 0);
-    for at in none.keys() {
-        tell!(
-            "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
-            at.partition,
-            at.topic
-        );
-    }
-    found.extend(listed(admin, none.into_keys().collect_set(), OffsetSpec::Latest).await?);
-    Ok(found)
-}
-
-/// Offsets outside the log become its beginning or end, with a warning.
-async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop> {
-    let earliest = listed(
-        admin,
-        wanted.keys().cloned().collect_set(),
-        OffsetSpec::Earliest,
-    )
-    .await?;
-    let latest = listed(
-        admin,
-        wanted.keys().cloned().collect_set(),
-        OffsetSpec::Latest,
-    )
-    .await?;
-    let mut kept = NewOffsets::new();
-
-    for (at, offset) in wanted {
-        let first = earliest[&at];
-        let last = latest[&at];
-        let bounded = if offset > last {
-            last
-        } else {
-            offset.max(first)
-        };
-
-        if bounded != offset {
-            let (is, bound) = if offset > last {
-                ("higher", "latest")
-            } else {
-                ("lower", "earliest")
-            };
-            complain!(
-                "WARN New offset ({offset}) is {is} than {bound} offset for topic partition {}-{}. Value will be set to \
-                 {bounded}.",
-                at.topic,
-                at.partition
-            );
-        }
-        kept.insert(at, bounded);
-    }
-    Ok(kept)
-}
-
-/// The first of several.
+/// Parses the first value of an option that may be repeated.
 fn first_number(args: &Arguments, name: &str) -> Result<Option<i64>, Stop> {
     let Some(text) = args.all(name).next() else {
         return Ok(None);
@@ -403,11 +374,7 @@ pub(crate) fn print(args: &Arguments, offsets: &BTreeMap<String, Offsets>) -> Ou
     let out = &mut ForPeople::stdout();
     let rows: Vec<(&String, &TopicPartition, i64)> = offsets
         .iter()
-        .flat_map(|(group, offsets)| {
-            offsets
-                .iter()
-                .map(move |(at, committed)| (group, at, committed.offset))
-        })
+        .flat_map(|(group, offsets)| offsets.iter().map(move |(at, offset)| (group, at, *offset)))
         .collect();
 
     if args.has("export") {

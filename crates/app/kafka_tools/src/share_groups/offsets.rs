@@ -9,11 +9,10 @@ use crate::{
 };
 use ::client::{
     Admin, ErrorCode, TopicPartition,
-    admin::{
-        CommittedOffset, DescribeGroupsOptions, GroupState, OffsetSpec, OffsetsOf, ShareGroupOffset,
-    },
+    admin::{DescribeGroupsOptions, GroupState, OffsetsOf, ShareGroupOffset},
 };
 use base::CollectOrdered;
+use inspect::offset_reset::{self, OffsetKind, Offsets, Target};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -87,37 +86,14 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
 
     let offsets = new_offsets(args, admin, group).await?;
     if args.has("execute") {
-        admin
-            .alter_share_group_offsets(group, &offsets)
-            .await
-            .all::<Vec<_>>()?;
+        offset_reset::commit(admin, group, OffsetKind::ShareStart, &offsets).await?;
     }
 
-    let shown = |(at, offset)| {
-        (
-            at,
-            CommittedOffset {
-                offset,
-                leader_epoch: -1,
-                metadata: String::new(),
-            },
-        )
-    };
-
-    let by_group = (!offsets.is_empty()).then(|| {
-        (
-            group.to_owned(),
-            offsets.into_iter().map(shown).collect_map(),
-        )
-    });
+    let by_group = (!offsets.is_empty()).then(|| (group.to_owned(), offsets));
     reset::print(args, &by_group.into_iter().collect_map())
 }
 
-async fn new_offsets(
-    args: &Arguments,
-    admin: &Admin,
-    group: &str,
-) -> Result<reset::NewOffsets, Stop> {
+async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<Offsets, Stop> {
     let current = match args.has("all-topics") || args.has("to-current") {
         true => start_offsets(admin, group).await?,
         false => BTreeMap::new(),
@@ -132,22 +108,14 @@ async fn new_offsets(
 
     reset::check_partitions(admin, &wanted).await?;
     if !args.has("to-current") {
-        return reset::target(args, admin, group, wanted).await;
+        return reset::new_offsets(args, admin, group, wanted).await;
     }
 
-    let without_offset = wanted
-        .iter()
-        .filter(|at| !current.contains_key(at))
-        .cloned()
-        .collect_set();
-    let mut offsets = reset::listed(admin, without_offset, OffsetSpec::Latest).await?;
-    offsets.extend(
-        current
-            .into_iter()
-            .filter(|(at, _)| wanted.contains(at))
-            .map(|(at, offset)| (at, offset.start_offset)),
-    );
-    Ok(offsets)
+    let current = current
+        .into_iter()
+        .map(|(at, offset)| (at, offset.start_offset))
+        .collect_map();
+    reset::resolve(admin, &wanted, &current, &Target::Current).await
 }
 
 pub(super) async fn delete(args: &Arguments, admin: &Admin) -> Outcome {

@@ -1,23 +1,23 @@
-//! `--reset-offsets`: moves the offsets of input topics, and can delete the internal topics with that.
+//! `--reset-offsets`: moves the offsets of input topics, and can delete the internal topics with
+//! that.
 use super::{delete, description, execution, input_partitions, print_error};
 use crate::{
     Outcome, Stop,
-    consumer_groups::reset::{self, check_partitions, partitions, target},
+    consumer_groups::reset::{self, check_partitions, partitions},
     errors,
     options::Arguments,
 };
 use ::client::{
     Admin, ErrorCode, TopicPartition,
-    admin::{CommittedOffset, GroupState, StreamsGroupDescription},
+    admin::{GroupState, StreamsGroupDescription},
 };
 use base::CollectOrdered;
+use inspect::offset_reset::{self, OffsetKind, Offsets};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
 };
 use terminal::ForPeople;
-
-type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) -> Outcome {
     let mut new_offsets = BTreeMap::new();
@@ -38,11 +38,11 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) ->
     }
 
     for (group, offsets) in &new_offsets {
-        for (at, committed) in offsets {
+        for (at, offset) in offsets {
             write!(
                 out,
                 "\n{group:30} {:30} {:<10} {:<15}",
-                &*at.topic, at.partition, committed.offset
+                &*at.topic, at.partition, offset
             )?;
         }
     }
@@ -72,25 +72,10 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
         return Ok(Offsets::new());
     };
 
-    let offsets = target(args, admin, id, wanted).await?.into_iter();
-    let offsets: Offsets = offsets
-        .map(|(at, offset)| {
-            (
-                at,
-                CommittedOffset {
-                    offset,
-                    leader_epoch: -1,
-                    metadata: String::new(),
-                },
-            )
-        })
-        .collect_map();
+    let offsets = reset::new_offsets(args, admin, id, wanted).await?;
 
     if args.has("execute") {
-        admin
-            .alter_group_offsets(id, &offsets)
-            .await
-            .all::<Vec<_>>()?;
+        offset_reset::commit(admin, id, OffsetKind::Committed, &offsets).await?;
         if let Some(group) = &group {
             delete_internal_topics(args, admin, group).await?;
         }
