@@ -1,7 +1,9 @@
-//! Moves replicas and leaders: balances a cluster, empties brokers, changes replication factors, and prepares a node for a restart.
+//! Moves replicas and leaders: balances a cluster, empties brokers, changes replication factors,
+//! and prepares a node for a restart.
 //!
-//! A [`Proposal`] shows what an [`Operation`] would do, and carries it out. All state is in the cluster: running reassignments,
-//! throttles, and settings that mark brokers. So an operation can be dropped at any time, and the same one continues it.
+//! A [`Proposal`] shows what an [`Operation`] would do, and carries it out. All state is in the
+//! cluster: running reassignments, throttles, and settings that mark brokers. So an operation can
+//! be dropped at any time, and the same one continues it.
 //!
 //! Only Kafka's requests are used. The crate `balance` makes the decisions.
 use balance::{Cluster, Goal, Limits, Obstacle, Pause, Plan, Progress, Risk};
@@ -13,6 +15,7 @@ use terminal::counted;
 
 mod decommission;
 mod maintenance;
+pub mod manual_throttles;
 mod observer;
 mod runner;
 mod throttles;
@@ -71,7 +74,8 @@ pub enum Event {
     Progress(Progress),
     /// The operation has begun to wait for this reason.
     Waiting(String),
-    /// The broker has refused the setting that marks it, so other commands and the controller do not know of this operation.
+    /// The broker has refused the setting that marks it, so other commands and the controller do
+    /// not know of this operation.
     Unmarked(NodeId, client::Error),
 }
 
@@ -161,7 +165,8 @@ pub struct Proposal {
 impl Proposal {
     /// Describes the cluster and makes the plan. Fails if the operation cannot be completed.
     ///
-    /// Partitions without a leader do not fail it yet, so that the others can get their replicas first.
+    /// Partitions without a leader do not fail it yet, so that the others can get their replicas
+    /// first.
     pub async fn new(admin: &Admin, operation: Operation, options: Options) -> Result<Self, Error> {
         let mut observer = Observer::new(admin);
         let mut goal = match &operation {
@@ -211,7 +216,8 @@ impl Proposal {
         })
     }
 
-    /// Returns the cluster for which the plan was made. Its brokers have the marks that the operation will set.
+    /// Returns the cluster for which the plan was made. Its brokers have the marks that the
+    /// operation will set.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
@@ -233,8 +239,8 @@ impl Proposal {
         maintenance::verdict(node, &risks)
     }
 
-    /// Carries the operation out, and returns what has moved. It can be dropped at any time: reassignments that have begun go on
-    /// with their throttle.
+    /// Carries the operation out, and returns what has moved. It can be dropped at any time:
+    /// reassignments that have begun go on with their throttle.
     pub async fn execute(self, listener: Listener<'_>) -> Result<Progress, Error> {
         let Self {
             observer,

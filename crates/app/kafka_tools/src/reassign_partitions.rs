@@ -1,6 +1,8 @@
-//! `kafka-reassign-partitions`: moves partitions to other brokers (KIP-455), and replicas to other log directories.
+//! `kafka-reassign-partitions`: moves partitions to other brokers (KIP-455), and replicas to other
+//! log directories.
 //!
-//! A plan from `--generate` leaves as many replicas as it can where they are ([`plan`]). Kafka's tool spreads all of them anew.
+//! A plan from `--generate` leaves as many replicas as it can where they are ([`plan`]). Kafka's
+//! tool spreads all of them anew.
 use super::{
     Outcome, Stop, client, errors,
     options::{
@@ -13,6 +15,7 @@ use ::client::{
     admin::{DescribeClusterOptions, DescribeTopicsOptions, Reassignment, TopicRef},
 };
 use base::{CollectOrdered, NodeId};
+use inspect::moves::manual_throttles;
 use log_dirs::Directories;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -440,12 +443,12 @@ async fn execute(
     }
 
     if let Some(rate) = between_brokers {
-        throttles::limit_replication(admin, &moving, &current, target, rate).await?;
+        manual_throttles::limit_replication(admin, &moving, &current, target, rate).await?;
         writeln!(out, "The inter-broker throttle limit was set to {rate} B/s")?;
     }
 
     if let Some(rate) = between_directories {
-        throttles::limit_log_dirs(
+        manual_throttles::limit_log_dirs(
             admin,
             directories
                 .keys()

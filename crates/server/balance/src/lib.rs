@@ -1,12 +1,15 @@
 //! Decides where replicas and leaders belong, and in which order they move there.
 //!
-//! The commands of an operator and the controller's automatic balancer share this crate. Each of them describes a [`Cluster`], gets
-//! a [`Plan`] for a [`Goal`], and carries out the [`Step`]s of an [`Execution`].
+//! The commands of an operator and the controller's automatic balancer share this crate. Each of
+//! them describes a [`Cluster`], gets a [`Plan`] for a [`Goal`], and carries out the [`Step`]s of
+//! an [`Execution`].
 //!
-//! No plan has to be stored. A plan starts from the targets of the reassignments that are running, so a new plan continues the work
-//! of one that was interrupted. A balanced cluster gets an empty plan.
+//! No plan has to be stored. A plan starts from the targets of the reassignments that are running,
+//! so a new plan continues the work of one that was interrupted. A balanced cluster gets an empty
+//! plan.
 //!
-//! Not here: clocks, requests, moves between the log directories of one broker. Sources: KIP-73 (throttles), KIP-455 (reassignments).
+//! Not here: clocks, requests, moves between the log directories of one broker. Sources: KIP-73
+//! (throttles), KIP-455 (reassignments).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -15,6 +18,7 @@ mod cluster;
 mod execution;
 mod orders;
 mod plan;
+pub mod proposal;
 mod safety;
 #[cfg(test)]
 mod testing;

@@ -1,7 +1,7 @@
 //! The settings that throttle reassignments (KIP-73).
 //!
-//! A rate on each broker limits the replicas that each topic lists. A replica that is in sync is never limited, so producers do not
-//! wait for a throttle.
+//! A rate on each broker limits the replicas that each topic lists. A replica that is in sync is
+//! never limited, so producers do not wait for a throttle.
 use crate::{Cluster, Move, PartitionId};
 use base::{ColdSort, CollectOrdered, NodeId};
 use std::{collections::BTreeMap, sync::Arc};
@@ -40,6 +40,14 @@ pub fn lists(cluster: &Cluster, starting: &[Move]) -> Lists {
         );
     }
 
+    lists_of(copies)
+}
+
+/// Returns the lists for these partitions, each with the brokers that send it and those that
+/// receive it.
+pub fn lists_of<'a>(
+    copies: impl IntoIterator<Item = (&'a PartitionId, [Vec<NodeId>; 2])>,
+) -> Lists {
     let mut lists = Lists::new();
     for (id, sides) in copies {
         for (list, mut brokers) in lists
@@ -61,7 +69,8 @@ pub fn lists(cluster: &Cluster, starting: &[Move]) -> Lists {
 /// A change of one list. `None` removes the setting.
 pub type Change = (&'static str, Option<String>);
 
-/// Returns the changes from the `current` lists to the `wanted` ones. A list `*` was set by an operator, and stays.
+/// Returns the changes from the `current` lists to the `wanted` ones. A list `*` was set by an
+/// operator, and stays.
 pub fn changes(current: &Lists, wanted: &Lists) -> BTreeMap<Arc<str>, Vec<Change>> {
     let none = <[String; 2]>::default();
     let of_topic = |topic: &Arc<str>| {

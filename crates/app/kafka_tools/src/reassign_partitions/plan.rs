@@ -1,322 +1,48 @@
-//! Pure: proposes on which brokers partitions could be.
-//!
-//! Every replica that moves is a copy over the network. So replicas stay where they are, unless their broker is not among the
-//! chosen ones, or another one has less to do. In this order, a plan has
-//!
-//! 1. as few replicas of a partition in the same rack as there can be,
-//! 2. the replicas of each topic spread evenly, and then those of all topics,
-//! 3. the same for preferred leaders.
-//!
-//! Each step moves one replica, and only if that makes the plan better, so it ends.
+//! Pure: asks [`balance::proposal`] for the plan of `--generate`, and words its refusal as Kafka's
+//! tool does.
 use super::Assignment;
 use crate::Stop;
 use ::client::TopicPartition;
-use base::NodeId;
-use std::{collections::BTreeMap, sync::Arc};
+pub(super) use balance::proposal::Broker;
+use balance::{PartitionId, proposal};
+use base::CollectOrdered;
 
-#[derive(Clone, Debug)]
-pub(super) struct Broker {
-    pub(super) id: NodeId,
-    pub(super) rack: Option<String>,
-}
-
-/// How many partitions each broker has, by its index in the list of brokers.
-struct Load {
-    of_topic: Vec<usize>,
-    total: Vec<usize>,
-}
-
-impl Load {
-    fn add(&mut self, broker: usize) {
-        self.of_topic[broker] += 1;
-        self.total[broker] += 1;
-    }
-
-    fn remove(&mut self, broker: usize) {
-        self.of_topic[broker] -= 1;
-        self.total[broker] -= 1;
-    }
-
-    /// Orders brokers by what they have: less is better.
-    fn of(&self, broker: usize) -> (usize, usize) {
-        (self.of_topic[broker], self.total[broker])
-    }
-}
-
-/// Returns the same partitions with as many replicas as they have, all on these brokers.
 pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assignment, Stop> {
-    let replication_factor = current.values().map(Vec::len).max().unwrap_or_default();
-    if replication_factor > brokers.len() {
-        return Err(Stop::Failed(format!(
-            "Replication factor: {replication_factor} larger than available brokers: {}.",
-            brokers.len()
-        )));
-    }
-
-    let place = |id: &NodeId| brokers.iter().position(|broker| broker.id == *id);
-    let mut topics: BTreeMap<&Arc<str>, Vec<Partition<'_>>> = BTreeMap::new();
-    for (at, replicas) in current {
-        let stay = replicas.iter().filter_map(place).collect();
-        topics.entry(&at.topic).or_default().push(Partition {
-            at,
-            wanted: replicas.len(),
-            replicas: stay,
-        });
-    }
-
-    let none = || vec![0; brokers.len()];
-    let mut replicas = none();
-    let mut leaders = none();
-    for partition in topics.values().flatten() {
-        partition
-            .replicas
-            .iter()
-            .for_each(|broker| replicas[*broker] += 1);
-    }
-
-    let mut proposed = Assignment::new();
-    for mut partitions in topics.into_values() {
-        let mut load = Load {
-            of_topic: none(),
-            total: replicas,
+    let current = current.iter().map(|(at, replicas)| {
+        let id = PartitionId {
+            topic: at.topic.clone(),
+            index: at.partition,
         };
-        for broker in partitions.iter().flat_map(|partition| &partition.replicas) {
-            load.of_topic[*broker] += 1;
-        }
+        (id, replicas.clone())
+    });
 
-        partitions
-            .iter_mut()
-            .for_each(|partition| partition.fill(brokers, &mut load));
-        until_settled(&mut partitions, |partition| {
-            partition.move_one(brokers, &mut load)
-        });
-        replicas = load.total;
+    let proposed = proposal::propose(&current.collect_map(), brokers).map_err(|error| {
+        Stop::Failed(format!(
+            "Replication factor: {} larger than available brokers: {}.",
+            error.replication_factor, error.brokers
+        ))
+    })?;
 
-        let mut load = Load {
-            of_topic: none(),
-            total: leaders,
-        };
-        partitions
-            .iter()
-            .filter_map(|partition| partition.replicas.first())
-            .for_each(|first| load.add(*first));
-        until_settled(&mut partitions, |partition| {
-            partition.change_leader(&mut load)
-        });
-        leaders = load.total;
-        proposed.extend(partitions.into_iter().map(|partition| {
-            let replicas = partition
-                .replicas
-                .into_iter()
-                .map(|broker| brokers[broker].id)
-                .collect();
-            (partition.at.clone(), replicas)
-        }));
-    }
-    Ok(proposed)
-}
-
-/// Improves one partition after the other, until none can be improved.
-fn until_settled(
-    partitions: &mut [Partition<'_>],
-    mut improve: impl FnMut(&mut Partition<'_>) -> bool,
-) {
-    loop {
-        let mut has_changed = false;
-        for partition in &mut *partitions {
-            has_changed |= improve(partition);
-        }
-        if !has_changed {
-            return;
-        }
-    }
-}
-
-struct Partition<'a> {
-    at: &'a TopicPartition,
-    wanted: usize,
-    /// Indexes of brokers, the preferred leader first.
-    replicas: Vec<usize>,
-}
-
-impl Partition<'_> {
-    /// How many other replicas are in the broker's rack.
-    fn neighbours(&self, brokers: &[Broker], broker: usize) -> usize {
-        let Some(rack) = &brokers[broker].rack else {
-            return 0;
-        };
-        let others = self.replicas.iter().filter(|other| **other != broker);
-        others
-            .filter(|other| brokers[**other].rack.as_ref() == Some(rack))
-            .count()
-    }
-
-    /// The best broker that has no replica yet.
-    fn best(&self, brokers: &[Broker], load: &Load) -> Option<usize> {
-        let free = (0..brokers.len()).filter(|broker| !self.replicas.contains(broker));
-        free.min_by_key(|broker| (self.neighbours(brokers, *broker), load.of(*broker)))
-    }
-
-    fn fill(&mut self, brokers: &[Broker], load: &mut Load) {
-        while self.replicas.len() < self.wanted {
-            let best = self.best(brokers, load).expect("there are enough brokers");
-            self.replicas.push(best);
-            load.add(best);
-        }
-    }
-
-    /// Moves a replica to a broker that is better off with it, followers before the leader.
-    fn move_one(&mut self, brokers: &[Broker], load: &mut Load) -> bool {
-        for slot in (0..self.replicas.len()).rev() {
-            let present = self.replicas.remove(slot);
-            load.remove(present);
-            let value = |broker| (self.neighbours(brokers, broker), load.of(broker));
-            let best = self
-                .best(brokers, load)
-                .filter(|best| value(*best) < value(present));
-            let chosen = best.unwrap_or(present);
-            self.replicas.insert(slot, chosen);
-            load.add(chosen);
-            if best.is_some() {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Puts the replica first whose broker leads less.
-    fn change_leader(&mut self, load: &mut Load) -> bool {
-        let Some(first) = self.replicas.first().copied() else {
-            return false;
-        };
-        load.remove(first);
-        let best = (0..self.replicas.len())
-            .min_by_key(|slot| load.of(self.replicas[*slot]))
-            .unwrap_or(0);
-        self.replicas.swap(0, best);
-        load.add(self.replicas[0]);
-        best != 0
-    }
+    Ok(proposed
+        .into_iter()
+        .map(|(id, replicas)| (TopicPartition::new(id.topic, id.index), replicas))
+        .collect_map())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeSet;
+    use base::NodeId;
 
-    fn brokers(ids: impl IntoIterator<Item = i32>, racks: i32) -> Vec<Broker> {
-        let broker = |id| Broker {
+    #[test]
+    fn too_few_brokers_are_refused_in_kafkas_words() {
+        let current = [(TopicPartition::new("t", 0), [1, 2, 3].map(NodeId).into())];
+        let brokers = [1, 2].map(|id| Broker {
             id: NodeId(id),
-            rack: (racks > 0).then(|| (id % racks).to_string()),
-        };
-        ids.into_iter().map(broker).collect()
-    }
-
-    fn topic(name: &str, partitions: &[&[i32]]) -> Assignment {
-        let partition = |(index, replicas): (i32, &&[i32])| {
-            (
-                TopicPartition::new(name, index),
-                replicas.iter().copied().map(NodeId).collect(),
-            )
-        };
-        (0..).zip(partitions).map(partition).collect()
-    }
-
-    /// How many replicas are new.
-    fn copies(before: &Assignment, after: &Assignment) -> usize {
-        let new = after.iter().map(|(at, replicas)| {
-            replicas
-                .iter()
-                .filter(|id| !before[at].contains(id))
-                .count()
+            rack: None,
         });
-        new.sum()
-    }
 
-    /// Each count once: how many replicas or leaders a broker has.
-    fn counts<'a>(brokers: &[Broker], list: impl Iterator<Item = &'a NodeId>) -> BTreeSet<usize> {
-        let list: Vec<_> = list.collect();
-        brokers
-            .iter()
-            .map(|broker| list.iter().filter(|id| ***id == broker.id).count())
-            .collect()
-    }
-
-    #[track_caller]
-    fn check_even(plan: &Assignment, brokers: &[Broker]) {
-        let replicas = counts(brokers, plan.values().flatten());
-        let leaders = counts(
-            brokers,
-            plan.values().filter_map(|replicas| replicas.first()),
-        );
-        for counts in [replicas, leaders] {
-            assert!(
-                counts.last().unwrap() - counts.first().unwrap() <= 1,
-                "{counts:?}: {plan:?}"
-            );
-        }
-
-        for replicas in plan.values() {
-            assert_eq!(
-                replicas.iter().collect::<BTreeSet<_>>().len(),
-                replicas.len(),
-                "{plan:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn what_is_even_stays() {
-        let current = topic("t", &[&[1, 2], &[2, 3], &[3, 1]]);
-        assert_eq!(propose(&current, &brokers(1..=3, 0)), Ok(current));
-    }
-
-    #[test]
-    fn a_new_broker_gets_its_share_and_no_more_moves() {
-        let of_three: [&[i32]; 3] = [&[1, 2], &[2, 3], &[3, 1]];
-        let current = topic("t", &of_three.repeat(4));
-        let all = brokers(1..=4, 0);
-        let plan = propose(&current, &all).unwrap();
-        check_even(&plan, &all);
-        assert_eq!(copies(&current, &plan), 24 / 4);
-    }
-
-    #[test]
-    fn a_broker_that_is_not_chosen_keeps_nothing() {
-        let current = topic("t", &[&[1, 2], &[2, 3], &[3, 4], &[4, 1], &[1, 3], &[2, 4]]);
-        let left = brokers(1..=3, 0);
-        let plan = propose(&current, &left).unwrap();
-        check_even(&plan, &left);
-        assert_eq!(copies(&current, &plan), 3, "only what broker 4 had");
-    }
-
-    #[test]
-    fn topics_of_one_partition_are_spread_together() {
-        let names: Vec<String> = (0..12).map(|number| format!("topic-{number}")).collect();
-        let current: Assignment = names
-            .iter()
-            .flat_map(|name| topic(name, &[&[1, 2, 3]]))
-            .collect();
-        let all = brokers(1..=6, 0);
-        let plan = propose(&current, &all).unwrap();
-        check_even(&plan, &all);
-        assert_eq!(copies(&current, &plan), 36 / 2);
-    }
-
-    #[test]
-    fn replicas_are_in_different_racks() {
-        let all = brokers(1..=6, 3);
-        let current = topic("t", &[&[1, 4], &[2, 5], &[3, 6], &[1, 4], &[2, 5], &[3, 6]]);
-        let plan = propose(&current, &all).unwrap();
-        check_even(&plan, &all);
-        for replicas in plan.values() {
-            assert_ne!(replicas[0].0 % 3, replicas[1].0 % 3, "{plan:?}");
-        }
-    }
-
-    #[test]
-    fn there_must_be_a_broker_for_each_replica() {
-        let refused = propose(&topic("t", &[&[1, 2, 3]]), &brokers(1..=2, 0)).unwrap_err();
+        let refused = propose(&current.into(), &brokers).unwrap_err();
         assert_eq!(
             refused.message(),
             "Replication factor: 3 larger than available brokers: 2."
