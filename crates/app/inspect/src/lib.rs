@@ -1,7 +1,8 @@
 //! Diagnoses a cluster and plans changes to it, without a terminal.
 //!
-//! Each module sends its requests through `client`, computes its result without I/O, and returns typed values and
-//! errors. Nothing here prints, prompts or parses arguments, so any user interface can show the results.
+//! Each module sends its requests through `client`, computes its result without I/O, and returns
+//! typed values and errors. Nothing here prints, prompts or parses arguments, so any user interface
+//! can show the results.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -14,6 +15,7 @@ pub mod dead_letters;
 pub mod doctor;
 pub mod groups;
 pub mod health;
+pub mod load;
 mod marks;
 pub mod moves;
 pub mod offset_reset;

@@ -10,6 +10,7 @@ use ::client::{
     consumer::{Config, ListenerFuture, RebalanceListener},
 };
 use client::Pairs;
+use inspect::load::consume::{self, Limit};
 use java::SimpleDateFormat;
 use jiff::tz::TimeZone;
 use stats::{Joins, Stats};
@@ -90,8 +91,6 @@ pub(super) static OPTIONS: Options = Options {
     ]],
 };
 
-/// Maximum time of one poll.
-const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn run(words: &[String]) -> Outcome {
@@ -203,31 +202,18 @@ impl Plan {
             Topics::Matching(pattern) => consumer.subscribe_pattern(pattern)?,
         }
 
-        let mut stats = Stats::new(started, self.interval_ms);
-        let mut now = started;
-        let mut last_record_ms = started;
-        while stats.records() < self.records && now - last_record_ms <= self.timeout_ms {
-            let batch = consumer.poll(POLL_TIMEOUT).await?;
-            now = super::verifiable::now_ms();
-            let Some(batch) = batch else { continue };
-            last_record_ms = now;
-            for record in batch.records() {
-                let record = record?;
-                let size = |part: Option<&[u8]>| part.map_or(0, |part| part.len() as u64);
-                let report = stats.count(now, size(record.key) + size(record.value));
-                if let Some(report) = report {
-                    let joined = listener.joins(Joins::end_round);
-                    if self.is_detailed {
-                        writeln!(
-                            ForPeople::stdout(),
-                            "{}",
-                            report
-                                .line(&self.dates.format_in_zone(now, &TimeZone::system()), joined)
-                        )?;
-                    }
-                }
-            }
-        }
+        let limit = Limit::AtLeast {
+            records: u64::try_from(self.records).unwrap_or(0),
+            idle_timeout_ms: self.timeout_ms,
+        };
+        let mut reporter = Reporter {
+            plan: self,
+            listener: &listener,
+            stats: Stats::new(started, self.interval_ms),
+            batch_ms: started,
+        };
+        consume::run(consumer, limit, None, &mut reporter).await?;
+        let stats = reporter.stats;
 
         let out = &mut ForPeople::stdout();
         if stats.records() < self.records {
@@ -267,6 +253,39 @@ impl Plan {
     }
 }
 
+/// Counts records, and prints the lines of `--show-detailed-stats`.
+struct Reporter<'a> {
+    plan: &'a Plan,
+    listener: &'a Listener,
+    stats: Stats,
+    /// When the current batch arrived. Reading the clock for each record would slow the test down.
+    batch_ms: i64,
+}
+
+impl consume::Observer for Reporter<'_> {
+    type Error = Stop;
+
+    fn batch_started(&mut self) {
+        self.batch_ms = super::verifiable::now_ms();
+    }
+
+    fn record(&mut self, bytes: u64) -> Outcome {
+        let Some(report) = self.stats.count(self.batch_ms, bytes) else {
+            return Ok(());
+        };
+
+        let joined = self.listener.joins(Joins::end_round);
+        if self.plan.is_detailed {
+            let time = self
+                .plan
+                .dates
+                .format_in_zone(self.batch_ms, &TimeZone::system());
+            writeln!(ForPeople::stdout(), "{}", report.line(&time, joined))?;
+        }
+        Ok(())
+    }
+}
+
 fn properties(args: &Arguments) -> Result<Pairs, Stop> {
     let file = if args.has("consumer.config") {
         "consumer.config"
@@ -276,10 +295,8 @@ fn properties(args: &Arguments) -> Result<Pairs, Stop> {
     let mut properties = client::read_properties(args.get(file)?)?;
     properties.extend(client::key_values(args.all("command-property")));
 
-    let (fetch, buffer): (Option<i32>, Option<i32>) = (
-        args.number("fetch-size")?,
-        args.number("socket-buffer-size")?,
-    );
+    let fetch: Option<i32> = args.number("fetch-size")?;
+    let buffer: Option<i32> = args.number("socket-buffer-size")?;
     let group = args.get("group")?.map(str::to_owned);
     properties.extend(
         [

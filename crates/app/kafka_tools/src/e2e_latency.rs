@@ -1,6 +1,7 @@
 //! `kafka-e2e-latency`: sends records one by one, and measures how long each takes to come back.
 //!
-//! Kafka's tool commits offsets for a group that it makes up; this one reads partitions and leaves no group.
+//! Kafka's tool commits offsets for a group that it makes up; this one reads partitions and leaves
+//! no group.
 use super::{
     Outcome, Stop, client,
     options::{Arguments, BOOTSTRAP_SERVER, Options, maybe_value, value},
@@ -9,12 +10,10 @@ use ::client::{
     Admin, Consumer, Producer,
     admin::{CreateOptions, NewTopic},
     consumer::{self, End, OnOutOfRange, Start},
-    producer::{self, Acks, Header, Record},
+    producer::{self, Acks},
 };
-use std::{
-    io::Write,
-    time::{Duration, Instant},
-};
+use inspect::load::latency::{self, ClosedLoop};
+use std::{io::Write, time::Duration};
 use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
@@ -69,20 +68,6 @@ const REQUIRED: &[&str] = &[
     "record-size",
 ];
 
-/// Maximum time for a record to come back.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-#[derive(Debug, PartialEq, Eq)]
-struct Plan {
-    records: usize,
-    value: usize,
-    key: usize,
-    headers: usize,
-    header_key: usize,
-    /// `None` for headers without a value.
-    header_value: Option<usize>,
-}
-
 pub(super) fn run(words: &[String]) -> Outcome {
     let words = named(words)?;
     let args = OPTIONS.parse_or_usage(&words)?;
@@ -97,8 +82,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
             ));
         }
     };
-    let plan = Plan::of(&args)?;
-    super::block_on(plan.run(&args, acks))
+    let workload = workload(&args)?;
+    super::block_on(measure(&workload, &args, acks))
 }
 
 /// Words by position, as they were before Kafka 4.2, become options.
@@ -133,186 +118,110 @@ fn named(words: &[String]) -> Result<Vec<String>, Stop> {
         .collect())
 }
 
-impl Plan {
-    fn of(args: &Arguments) -> Result<Self, Stop> {
-        let number = |name: &str, minimum: i32, must: &str| {
-            let found: i32 = args.number(name)?.unwrap_or(0);
-            match found >= minimum {
-                true => Ok(found),
-                false => Err(args.usage_error(format!("Value for --{name} must be a {must}."))),
-            }
-        };
+fn workload(args: &Arguments) -> Result<ClosedLoop, Stop> {
+    let number = |name: &str, minimum: i32, must: &str| {
+        let found: i32 = args.number(name)?.unwrap_or(0);
+        match found >= minimum {
+            true => Ok(found),
+            false => Err(args.usage_error(format!("Value for --{name} must be a {must}."))),
+        }
+    };
 
-        let natural = |name: &str| {
-            number(name, 0, "non-negative integer").map(|found| usize::try_from(found).unwrap_or(0))
-        };
-        let records = usize::try_from(number("num-records", 1, "positive integer")?).unwrap_or(0);
-        let value = natural("record-size")?;
-        let key = natural("record-key-size")?;
-        let header_key = natural("record-header-key-size")?;
-        let header_value = number(
-            "record-header-size",
-            -1,
-            "non-negative integer or -1 for null header value",
-        )?;
-        let headers = natural("num-headers")?;
-        Ok(Self {
-            records,
-            value,
-            key,
-            headers,
-            header_key,
-            header_value: usize::try_from(header_value).ok(),
+    let natural = |name: &str| {
+        number(name, 0, "non-negative integer").map(|found| usize::try_from(found).unwrap_or(0))
+    };
+    let records = usize::try_from(number("num-records", 1, "positive integer")?).unwrap_or(0);
+    let value = natural("record-size")?;
+    let key = natural("record-key-size")?;
+    let header_key = natural("record-header-key-size")?;
+    let header_value = number(
+        "record-header-size",
+        -1,
+        "non-negative integer or -1 for null header value",
+    )?;
+    let headers = natural("num-headers")?;
+
+    Ok(ClosedLoop {
+        records,
+        key_size: key,
+        value_size: value,
+        headers,
+        header_key_size: header_key,
+        header_value_size: usize::try_from(header_value).ok(),
+    })
+}
+
+async fn measure(workload: &ClosedLoop, args: &Arguments, acks: Acks) -> Outcome {
+    let topic = args.require("topic")?;
+    let mut properties = client::read_properties(args.get("command-config")?)?;
+    properties.insert(
+        "bootstrap.servers".to_owned(),
+        args.require("bootstrap-server")?.to_owned(),
+    );
+
+    let mut config = client::default_config("mainstem-tools");
+    let mut producer = producer::Config::default();
+    let mut consumer = consumer::Config::default();
+    client::apply(properties.clone(), |properties| {
+        properties.apply_to_consumer(&mut config, &mut consumer)
+    })?;
+    client::apply(properties, |properties| {
+        properties.apply_to_producer(&mut config, &mut producer)
+    })?;
+    producer.linger = Duration::ZERO;
+    producer.acks = acks;
+    consumer.max_wait = Duration::ZERO;
+    consumer.on_out_of_range = OnOutOfRange::Latest;
+
+    let cluster = client::connect(config).await?;
+    let admin = Admin::new(&cluster);
+    if !admin
+        .list_topics()
+        .await?
+        .iter()
+        .any(|known| &*known.name == topic)
+    {
+        create(&admin, topic).await?;
+    }
+
+    let mut consumer = Consumer::new(&cluster, consumer);
+    consumer
+        .assign_topic(topic, &[], Start::Latest, End::Never)
+        .await?;
+
+    let mut latencies = Vec::new();
+    let observe = |number: usize, elapsed: Duration| -> Outcome {
+        if number.is_multiple_of(1000) {
+            writeln!(
+                ForPeople::stdout(),
+                "{number}\t{}",
+                java::double_to_string(elapsed.as_secs_f64() * 1000.0)
+            )?;
+        }
+        latencies.push(elapsed);
+        Ok(())
+    };
+    let producer = Producer::new(&cluster, producer);
+    workload
+        .run(topic, &producer, &mut consumer, observe)
+        .await?;
+
+    report(&mut ForPeople::stdout(), latencies)
+}
+
+impl From<latency::Error> for Stop {
+    fn from(error: latency::Error) -> Self {
+        Self::Failed(match error {
+            latency::Error::Client(error) => return error.into(),
+            latency::Error::Timeout { timeout, .. } => format!(
+                "poll() timed out before finding a result (timeout:[{}ms])",
+                timeout.as_millis()
+            ),
+            latency::Error::UnexpectedCount(count) => {
+                format!("Only one result was expected during this test. We found [{count}]")
+            }
+            latency::Error::Mismatch(_) => error.to_string(),
         })
-    }
-
-    async fn run(&self, args: &Arguments, acks: Acks) -> Outcome {
-        let topic = args.require("topic")?;
-        let mut properties = client::read_properties(args.get("command-config")?)?;
-        properties.insert(
-            "bootstrap.servers".to_owned(),
-            args.require("bootstrap-server")?.to_owned(),
-        );
-
-        let mut config = client::default_config("mainstem-tools");
-        let mut producer = producer::Config::default();
-        let mut consumer = consumer::Config::default();
-        client::apply(properties.clone(), |properties| {
-            properties.apply_to_consumer(&mut config, &mut consumer)
-        })?;
-        client::apply(properties, |properties| {
-            properties.apply_to_producer(&mut config, &mut producer)
-        })?;
-        (producer.linger, producer.acks) = (Duration::ZERO, acks);
-        (consumer.max_wait, consumer.on_out_of_range) = (Duration::ZERO, OnOutOfRange::Latest);
-
-        let cluster = client::connect(config).await?;
-        let admin = Admin::new(&cluster);
-        if !admin
-            .list_topics()
-            .await?
-            .iter()
-            .any(|known| &*known.name == topic)
-        {
-            create(&admin, topic).await?;
-        }
-
-        let mut consumer = Consumer::new(&cluster, consumer);
-        consumer
-            .assign_topic(topic, &[], Start::Latest, End::Never)
-            .await?;
-
-        let latencies = self
-            .measure(topic, &Producer::new(&cluster, producer), &mut consumer)
-            .await?;
-        report(&mut ForPeople::stdout(), latencies)
-    }
-
-    async fn measure(
-        &self,
-        topic: &str,
-        producer: &Producer,
-        consumer: &mut Consumer,
-    ) -> Result<Vec<Duration>, Stop> {
-        let mut latencies = Vec::new();
-        let mut generator = PayloadGenerator::default();
-        for number in 0..self.records {
-            let key = generator.take(self.key);
-            let value = generator.take(self.value);
-            let header = |_| {
-                (
-                    generator.take(self.header_key),
-                    self.header_value.map(|size| generator.take(size)),
-                )
-            };
-            let headers: Vec<(Vec<u8>, Option<Vec<u8>>)> = (0..self.headers).map(header).collect();
-            let headers: Vec<Header<'_>> = headers
-                .iter()
-                .map(|(key, value)| Header {
-                    key,
-                    value: value.as_deref(),
-                })
-                .collect();
-
-            // As Kafka's tool: without bytes it is an empty key, not none.
-            let record = Record {
-                topic,
-                key: Some(&key),
-                value: Some(&value),
-                headers: &headers,
-                ..Record::default()
-            };
-
-            let begun = Instant::now();
-            producer.send(record).await?.wait().await?;
-            let batch = consumer.poll(TIMEOUT).await?.ok_or_else(|| {
-                Stop::Failed(format!(
-                    "poll() timed out before finding a result (timeout:[{}ms])",
-                    TIMEOUT.as_millis()
-                ))
-            })?;
-            let elapsed = begun.elapsed();
-            let mut count = 0;
-
-            for read in batch.records() {
-                let read = read?;
-                count += 1;
-                if count == 1 {
-                    let received_headers: Vec<_> = read.headers.collect();
-                    let same = read.value == record.value
-                        && read.key == record.key
-                        && received_headers.len() == headers.len()
-                        && received_headers
-                            .iter()
-                            .zip(&headers)
-                            .all(|(a, b)| a.key == b.key && a.value == b.value);
-                    if !same {
-                        return Err(Stop::Failed(format!(
-                            "record {number} did not come back as it was sent"
-                        )));
-                    }
-                }
-            }
-
-            if count != 1 {
-                return Err(Stop::Failed(format!(
-                    "Only one result was expected during this test. We found [{count}]"
-                )));
-            }
-
-            if number.is_multiple_of(1000) {
-                writeln!(
-                    ForPeople::stdout(),
-                    "{number}\t{}",
-                    java::double_to_string(elapsed.as_secs_f64() * 1000.0)
-                )?;
-            }
-            latencies.push(elapsed);
-        }
-        Ok(latencies)
-    }
-}
-
-/// The bytes that Kafka's tool sends: one repeated character, drawn as `java.util.Random(0)` does.
-struct PayloadGenerator(u64);
-
-impl Default for PayloadGenerator {
-    fn default() -> Self {
-        Self(Self::MULTIPLIER)
-    }
-}
-
-impl PayloadGenerator {
-    const MULTIPLIER: u64 = 0x5_DEEC_E66D;
-
-    fn take(&mut self, length: usize) -> Vec<u8> {
-        self.0 = (self.0.wrapping_mul(Self::MULTIPLIER) + 0xB) & ((1 << 48) - 1);
-        // Of the top 31 bits. Java draws again where they are so large that characters would not be equally likely.
-        let bits = self.0 >> 17;
-        match bits < (1 << 31) / 26 * 26 {
-            true => vec![b'A' + (bits % 26) as u8; length],
-            false => self.take(length),
-        }
     }
 }
 
@@ -391,13 +300,6 @@ mod tests {
                 (found, _) => panic!("{line}: {found:?}"),
             }
         }
-    }
-
-    #[test]
-    fn payloads_are_javas() {
-        let mut generator = PayloadGenerator::default();
-        let first: Vec<u8> = (0..3).flat_map(|_| generator.take(1)).collect();
-        assert_eq!(first, b"SSX");
     }
 
     #[test]

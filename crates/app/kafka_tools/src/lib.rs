@@ -1,11 +1,12 @@
-//! Kafka's own command-line tools by their names, flags and output: `mainstem kafka-topics --list`, or the same
-//! through a link called `kafka-topics` or `kafka-topics.sh`.
+//! Kafka's own command-line tools by their names, flags and output: `mainstem kafka-topics --list`,
+//! or the same through a link called `kafka-topics` or `kafka-topics.sh`.
 //!
-//! Scripts are the users, so what they see is Kafka's: the flags of Kafka 4.4 with the older names that it still
-//! takes (KIP-1147), the text on standard output, exit code 0 or 1. Errors are printed as one line on standard
-//! error, without Java's stack traces.
+//! Scripts are the users, so what they see is Kafka's: the flags of Kafka 4.4 with the older names
+//! that it still takes (KIP-1147), the text on standard output, exit code 0 or 1. Errors are
+//! printed as one line on standard error, without Java's stack traces.
 //!
-//! One file per tool; `options` and `subcommands` read the two kinds of command lines that Kafka has.
+//! One file per tool; `options` and `subcommands` read the two kinds of command lines that Kafka
+//! has.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -49,7 +50,6 @@ mod storage;
 mod streams_groups;
 mod streams_reset;
 mod subcommands;
-mod throughput;
 mod topics;
 mod transactions;
 mod verifiable;
@@ -331,8 +331,9 @@ impl Tool {
     }
 }
 
-/// Makes a link to this program for every tool and for these scripts, under the name with `.sh` too. What is there already and is not such
-/// a link stays, and fails the call. On Windows they are `.bat` files.
+/// Makes a link to this program for every tool and for these scripts, under the name with `.sh`
+/// too. What is there already and is not such a link stays, and fails the call. On Windows they are
+/// `.bat` files.
 pub fn link(program: &Path, folder: &Path, scripts: &[&str]) -> io::Result<Vec<PathBuf>> {
     fs::create_dir_all(folder)?;
     let mut links = Vec::new();
@@ -346,7 +347,8 @@ pub fn link(program: &Path, folder: &Path, scripts: &[&str]) -> io::Result<Vec<P
     Ok(links)
 }
 
-/// Connections have a thread beside the tool's own, so that a tool that never waits does not hold them up.
+/// Connections have a thread beside the tool's own, so that a tool that never waits does not hold
+/// them up.
 fn block_on(tool: impl Future<Output = Outcome>) -> Outcome {
     block_on_boxed(Box::pin(tool))
 }

@@ -6,21 +6,19 @@ use super::{
     Outcome, Stop, client, errors,
     options::{Arguments, Opt, flag, split, value, values},
     subcommands::{ParseError, Program},
-    throughput::Throttler,
 };
-use ::client::{
-    Error, Producer,
-    producer::{Delivery, Record, Transaction},
-};
+use ::client::{Error, Producer};
 use client::Pairs;
-use payload::{Keys, Payloads};
+use inspect::load::{
+    Keys, Payloads,
+    produce::{self, OnError, Rate, SentRecord, Workload},
+};
 use stats::Stats;
 use std::{
     io::Write,
     time::{Duration, Instant},
 };
 use terminal::ForPeople;
-use tokio::task::JoinSet;
 
 const CLIENT_ID: &str = "perf-producer-client";
 
@@ -204,9 +202,9 @@ impl Plan {
             return wrong(&args, "--reporting-interval should be greater than zero.");
         }
         let seed: i64 = args.number("random-seed")?.unwrap_or(0);
-        let keys = Keys::of(&args)?
+        let keys = payload::keys(&args, seed.cast_unsigned())?
             .map_err(|message| ParseError::invalid(&args, message).stop(&PROGRAM))?;
-        let payloads = Payloads::of(&args, size, seed.cast_unsigned())?;
+        let payloads = payload::payloads(&args, size, seed.cast_unsigned())?;
 
         for (old, new) in [
             ("producer-props", "command-property"),
@@ -239,22 +237,26 @@ impl Plan {
         })
     }
 
-    async fn run(mut self, producer: Producer) -> Outcome {
-        let Some(duration) = self.transaction else {
-            let mut run = Progress::start(&self);
-            run.send(&mut self, Sink::Producer(&producer), None).await?;
-            producer.flush().await.ok();
-            return run.finish(&self).await;
+    async fn run(self, producer: Producer) -> Outcome {
+        let mut reporter = Reporter::new(&self);
+        let workload = Workload {
+            topic: self.topic,
+            records: self.records,
+            keys: self.keys,
+            payloads: self.payloads,
+            rate: Rate::Throttled(self.throughput),
+            sample_every: 1,
+            transaction: self.transaction,
+            on_error: OnError::Continue,
+            interrupt: None,
         };
-        let mut producer = producer.init_transactions().await?;
-        let mut run = Progress::start(&self);
-        while run.sent < self.records {
-            let transaction = producer.begin().await?;
-            run.send(&mut self, Sink::Transaction(&transaction), Some(duration))
-                .await?;
-            transaction.commit().await?;
+        produce::run(producer, workload, &mut reporter).await?;
+
+        reporter.print_totals()?;
+        if self.print_metrics {
+            reporter.print_metrics(&self.client_id)?;
         }
-        run.finish(&self).await
+        Ok(())
     }
 }
 
@@ -300,157 +302,106 @@ fn transaction(
     )))
 }
 
-/// Where records are sent: straight to the producer, or into a transaction.
-enum Sink<'a> {
-    Producer(&'a Producer),
-    Transaction(&'a Transaction<'a>),
-}
-
-impl Sink<'_> {
-    async fn send(&self, record: Record<'_>) -> Result<Delivery, Error> {
-        match self {
-            Self::Producer(producer) => producer.send(record).await,
-            Self::Transaction(transaction) => transaction.send(record).await,
-        }
-    }
-}
-
-struct Acknowledgement {
-    number: u64,
-    bytes: u64,
-    sent_at: Instant,
-    at: Instant,
-    result: Result<(), Error>,
-}
-
-struct Progress {
+/// Prints the measurements in the format of Kafka's tool.
+struct Reporter {
+    records: u64,
+    warmup: u64,
+    interval_ms: u64,
     started: Instant,
-    throttler: Throttler,
     sent: u64,
-    stats: Stats,
-    steady: Option<Stats>,
-    waiting: JoinSet<Acknowledgement>,
     failed: u64,
+    stats: Stats,
+    /// Only the records after the warm-up.
+    steady: Option<Stats>,
 }
 
-impl Progress {
-    fn start(plan: &Plan) -> Self {
-        if plan.warmup > 0 {
-            tell!(
-                "Warmup first {} records. Steady state results will print after the complete test summary.",
-                plan.warmup
-            );
-        }
-
-        let started = Instant::now();
+impl Reporter {
+    fn new(plan: &Plan) -> Self {
         Self {
-            started,
-            throttler: Throttler::new(started, plan.throughput),
+            records: plan.records,
+            warmup: plan.warmup,
+            interval_ms: plan.interval_ms,
+            started: Instant::now(),
             sent: 0,
+            failed: 0,
             stats: Stats::new(0, plan.records, plan.interval_ms, false),
             steady: None,
-            waiting: JoinSet::new(),
-            failed: 0,
         }
     }
 
-    /// Sends until all records are sent, or the maximum duration is over.
-    async fn send(
-        &mut self,
-        plan: &mut Plan,
-        door: Sink<'_>,
-        max_duration: Option<Duration>,
-    ) -> Outcome {
-        let begun = Instant::now();
-        while self.sent < plan.records {
-            let number = self.sent;
-            let sent_at = Instant::now();
-            if plan.warmup > 0 && number == plan.warmup {
-                let rest = plan.records - plan.warmup;
-                self.steady = Some(Stats::new(self.at(sent_at), rest, plan.interval_ms, true));
-                self.stats.silence();
-            }
+    fn elapsed_ms(&self, now: Instant) -> u64 {
+        u64::try_from(now.saturating_duration_since(self.started).as_millis()).unwrap_or(u64::MAX)
+    }
 
-            let payload = plan.payloads.next(number);
-            let key = plan.keys.next(number);
-            let bytes = payload.len() as u64;
-            let record = Record {
-                topic: &plan.topic,
-                key: key.as_deref().map(str::as_bytes),
-                value: Some(payload),
-                ..Record::default()
-            };
-            let sent = door.send(record).await;
-            self.sent += 1;
-            self.waiting.spawn(async move {
-                let result = match sent {
-                    Ok(delivery) => delivery.wait().await.map(drop),
-                    Err(error) => Err(error),
-                };
-                Acknowledgement {
-                    number,
-                    bytes,
-                    sent_at,
-                    at: Instant::now(),
-                    result,
-                }
-            });
-
-            while let Some(Ok(done)) = self.waiting.try_join_next() {
-                self.take(plan, done)?;
-            }
-            if max_duration.is_some_and(|maximum| begun.elapsed() >= maximum) {
-                break;
-            }
-            self.throttler.keep(self.sent).await;
+    fn print_totals(&mut self) -> Outcome {
+        let now = self.elapsed_ms(Instant::now());
+        let out = &mut ForPeople::stdout();
+        writeln!(out, "{}", self.stats.total_line(now))?;
+        if let Some(steady) = &mut self.steady {
+            writeln!(out, "{}", steady.total_line(now))?;
         }
         Ok(())
     }
 
-    fn at(&self, now: Instant) -> u64 {
-        u64::try_from(now.saturating_duration_since(self.started).as_millis()).unwrap_or(u64::MAX)
+    fn print_metrics(&self, id: &str) -> Outcome {
+        let names = ["record-error-total", "record-send-total"]
+            .map(|name| format!("producer-metrics:{name}:{{client-id={id}}}"));
+        let width = names[0].len();
+
+        let out = &mut ForPeople::stdout();
+        writeln!(out, "\n{:width$}   Value", "Metric Name")?;
+        for (name, count) in names.iter().zip([self.failed, self.sent]) {
+            writeln!(out, "{name:width$} : {:.3}", count as f64)?;
+        }
+        Ok(())
+    }
+}
+
+impl produce::Observer for Reporter {
+    type Error = Stop;
+
+    fn started(&mut self) {
+        if self.warmup > 0 {
+            tell!(
+                "Warmup first {} records. Steady state results will print after the complete \
+                 test summary.",
+                self.warmup
+            );
+        }
+        self.started = Instant::now();
     }
 
-    fn take(&mut self, plan: &Plan, done: Acknowledgement) -> Outcome {
-        if let Err(error) = done.result {
-            self.failed += 1;
-            complain!("{}", errors::exception(&error));
-            return Ok(());
+    fn sent(&mut self, record: SentRecord) {
+        self.sent += 1;
+
+        if self.warmup > 0 && record.number == self.warmup {
+            let now = self.elapsed_ms(record.sent_at);
+            let rest = self.records - self.warmup;
+            self.steady = Some(Stats::new(now, rest, self.interval_ms, true));
+            self.stats.silence();
         }
-        let latency = u32::try_from((done.at - done.sent_at).as_millis()).unwrap_or(u32::MAX);
-        let now = self.at(done.at);
-        let mut lines = self.stats.record(now, latency, done.bytes);
-        if let Some(steady) = self.steady.as_mut().filter(|_| done.number >= plan.warmup) {
-            lines.extend(steady.record(now, latency, done.bytes));
+    }
+
+    fn acknowledged(&mut self, record: SentRecord, at: Instant) -> Outcome {
+        let latency = u32::try_from((at - record.sent_at).as_millis()).unwrap_or(u32::MAX);
+        let now = self.elapsed_ms(at);
+
+        let mut lines = self.stats.record(now, latency, record.bytes);
+        if record.number >= self.warmup
+            && let Some(steady) = &mut self.steady
+        {
+            lines.extend(steady.record(now, latency, record.bytes));
         }
+
         for line in lines {
             writeln!(ForPeople::stdout(), "{line}")?;
         }
         Ok(())
     }
 
-    async fn finish(mut self, plan: &Plan) -> Outcome {
-        while let Some(done) = self.waiting.join_next().await {
-            self.take(plan, done.expect("it neither panics nor is cancelled"))?;
-        }
-        let now = self.at(Instant::now());
-        let out = &mut ForPeople::stdout();
-        writeln!(out, "{}", self.stats.total_line(now))?;
-        if let Some(steady) = &mut self.steady {
-            writeln!(out, "{}", steady.total_line(now))?;
-        }
-
-        if plan.print_metrics {
-            let id = &plan.client_id;
-            let names = ["record-error-total", "record-send-total"]
-                .map(|name| format!("producer-metrics:{name}:{{client-id={id}}}"));
-            let width = names[0].len();
-            writeln!(out, "\n{:width$}   Value", "Metric Name")?;
-            for (name, count) in names.iter().zip([self.failed, self.sent]) {
-                writeln!(out, "{name:width$} : {:.3}", count as f64)?;
-            }
-        }
-        Ok(())
+    fn failed(&mut self, error: &Error) {
+        self.failed += 1;
+        complain!("{}", errors::exception(error));
     }
 }
 

@@ -3,7 +3,6 @@ use super::{
     Outcome, Stop, client, errors,
     options::{Arguments, value},
     subcommands::{ParseError, Program},
-    throughput::Throttler,
     verifiable::{print_event, wait_for_signal},
 };
 use ::client::{
@@ -11,6 +10,7 @@ use ::client::{
     producer::{Delivered, Record},
 };
 use client::Pairs;
+use inspect::load::Throttler;
 use serde_json::{Value, json};
 use std::time::Instant;
 use tokio::task::JoinSet;
@@ -218,7 +218,7 @@ impl Plan {
             while let Some(Ok(is_acknowledged)) = run.waiting.try_join_next() {
                 run.acknowledged += u64::from(is_acknowledged?);
             }
-            throttler.keep(run.sent).await;
+            throttler.wait_if_ahead(run.sent).await;
         }
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! `mainstem perf`: measures throughput and latency of a cluster.
 //!
-//! With a rate, the latency of a record counts from the time at which it should have been sent. So a slow cluster
-//! cannot hide its latency by slowing down the sender. Without a rate, records are sent as fast as possible.
+//! [`inspect::load`] generates the load. This module summarizes and prints the measurements.
 use crate::{
     cluster::{self, ClusterArguments},
     completion,
@@ -14,13 +13,18 @@ use clap_complete::engine::ArgValueCompleter;
 use client::{
     Consumer, Producer,
     consumer::{self, End, Start},
-    producer::{self, Record},
+    producer,
 };
 use hdrhistogram::Histogram;
+use inspect::load::{
+    Keys, Payloads,
+    consume::{self, Limit},
+    latency::{self, OpenLoop},
+    produce::{self, OnError, Rate, SentRecord, Workload},
+};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 use terminal::{Interrupt, counted};
-use tokio::task::JoinSet;
 
 /// Measure throughput and latency.
 #[derive(Debug, Subcommand)]
@@ -183,15 +187,66 @@ fn histogram() -> Histogram<u64> {
         .expect("the bounds are in order, and three digits are fine")
 }
 
-fn note(histogram: &mut Histogram<u64>, took: Duration) {
+fn record_latency(histogram: &mut Histogram<u64>, took: Duration) {
     histogram.saturating_record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1));
 }
 
-/// Returns the time after the start at which this record should be sent.
-fn intended(number: u64, rate: u64) -> Duration {
-    Duration::from_nanos(
-        u64::try_from(u128::from(number) * 1_000_000_000 / u128::from(rate)).unwrap_or(u64::MAX),
-    )
+/// Shows the progress of a run, and collects its latencies.
+struct Recorder {
+    progress: Progress,
+    latencies: Histogram<u64>,
+}
+
+impl Recorder {
+    fn new(total: Total) -> Self {
+        Self {
+            latencies: histogram(),
+            progress: Progress::new(total, false),
+        }
+    }
+
+    fn count(&mut self, bytes: u64) {
+        self.progress.records += 1;
+        self.progress.bytes += bytes;
+    }
+
+    fn measurement(&self, took: Duration) -> Measurement {
+        let progress = &self.progress;
+        Measurement::new(
+            progress.records,
+            progress.bytes,
+            took,
+            Some(&self.latencies),
+        )
+    }
+}
+
+impl produce::Observer for Recorder {
+    type Error = Failure;
+
+    fn sent(&mut self, record: SentRecord) {
+        self.count(record.bytes);
+        self.progress.show();
+    }
+
+    fn acknowledged(&mut self, record: SentRecord, at: Instant) -> Result<(), Failure> {
+        record_latency(&mut self.latencies, at - record.sent_at);
+        Ok(())
+    }
+}
+
+impl consume::Observer for Progress {
+    type Error = Failure;
+
+    fn record(&mut self, bytes: u64) -> Result<(), Failure> {
+        self.records += 1;
+        self.bytes += bytes;
+        Ok(())
+    }
+
+    fn batch_ended(&mut self) {
+        self.show();
+    }
 }
 
 pub(crate) async fn run(command: Command) -> Result<(), Failure> {
@@ -210,71 +265,27 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
     cluster::reach_brokers(&cluster).await?;
 
     let producer = Producer::new(&cluster, config);
-    let value = payload(arguments.size);
-    let every = if arguments.rate.is_some() {
-        1
-    } else {
-        (arguments.records / MAX_TIMED_RECORDS).max(1)
+    let interrupt = Interrupt::listen()?;
+    let workload = Workload {
+        topic: arguments.topic,
+        records: arguments.records,
+        keys: Keys::default(),
+        payloads: Payloads::constant(arguments.size),
+        rate: arguments.rate.map_or(Rate::Unlimited, Rate::Scheduled),
+        sample_every: match arguments.rate {
+            Some(_) => 1,
+            None => (arguments.records / MAX_TIMED_RECORDS).max(1),
+        },
+        transaction: None,
+        on_error: OnError::Stop,
+        interrupt: Some(interrupt.clone()),
     };
-    let mut timed = JoinSet::new();
-    let mut histogram = histogram();
-    let mut progress = Progress::new(Total::Records(arguments.records), false);
-    let mut interrupt = Interrupt::listen()?;
-    let started = Instant::now();
 
-    for number in 0..arguments.records {
-        if interrupt.is_requested() {
-            break;
-        }
-        let mut due = Instant::now();
-        if let Some(rate) = arguments.rate {
-            due = started + intended(number, rate);
-            tokio::select! {
-                () = tokio::time::sleep_until(due.into()) => {}
-                _ = interrupt.wait() => break,
-            }
-        }
+    let mut recorder = Recorder::new(Total::Records(arguments.records));
+    let took = produce::run(producer, workload, &mut recorder).await?;
+    recorder.progress.finish("acknowledged");
 
-        let record = Record {
-            topic: &arguments.topic,
-            value: Some(&value),
-            ..Record::default()
-        };
-        let delivery = producer.send(record).await?;
-        if number % every == 0 {
-            timed.spawn(async move { delivery.wait().await.map(|_| due.elapsed()) });
-        }
-        while let Some(Ok(done)) = timed.try_join_next() {
-            note(&mut histogram, done?);
-        }
-
-        progress.records += 1;
-        progress.bytes += value.len() as u64;
-        progress.show();
-    }
-
-    producer.flush().await?;
-    let took = started.elapsed();
-    while let Some(Ok(done)) = timed.join_next().await {
-        note(&mut histogram, done?);
-    }
-
-    progress.finish("acknowledged");
-    let measured = Measurement::new(progress.records, progress.bytes, took, Some(&histogram));
-    output::describe(arguments.output.format, &measured)?;
-    Failure::of_signal(&interrupt)
-}
-
-/// Returns pseudo-random characters, which are the same in every run. They do not compress to almost nothing.
-fn payload(size: usize) -> Vec<u8> {
-    let mut state = 0x2545_f491_4f6c_dd1du64;
-    let next = |_| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        b'a' + (state % 26) as u8
-    };
-    (0..size).map(next).collect()
+    report(&arguments.output, &recorder.measurement(took), &interrupt)
 }
 
 async fn consume(arguments: Consume) -> Result<(), Failure> {
@@ -287,30 +298,13 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
         .assign_topic(&arguments.topic, &[], Start::Earliest, End::Latest)
         .await?;
 
-    let max_records = arguments.records.unwrap_or(u64::MAX);
+    let limit = Limit::AtMost(arguments.records.unwrap_or(u64::MAX));
     let mut progress = Progress::new(
         arguments.records.map_or(Total::Unknown, Total::Records),
         false,
     );
-    let mut interrupt = Interrupt::listen()?;
-
-    while progress.records < max_records && !consumer.is_finished() && !interrupt.is_requested() {
-        let polled = tokio::select! {
-            polled = consumer.poll(Duration::from_secs(1)) => polled,
-            _ = interrupt.wait() => break,
-        };
-        let Some(batch) = polled? else { continue };
-        for record in batch.records() {
-            let record = record?;
-            progress.records += 1;
-            progress.bytes +=
-                (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
-            if progress.records == max_records {
-                break;
-            }
-        }
-        progress.show();
-    }
+    let interrupt = Interrupt::listen()?;
+    consume::run(&mut consumer, limit, Some(interrupt.clone()), &mut progress).await?;
 
     let took = started.elapsed();
     progress.finish("read");
@@ -329,20 +323,19 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
         );
     }
 
-    output::describe(
-        arguments.output.format,
-        &Measurement::new(progress.records, progress.bytes, took, None),
-    )?;
-    Failure::of_signal(&interrupt)
+    let measurement = Measurement::new(progress.records, progress.bytes, took, None);
+    report(&arguments.output, &measurement, &interrupt)
 }
 
 async fn latency(arguments: Latency) -> Result<(), Failure> {
-    /// Maximum time for a record to come back.
-    const TIMEOUT: Duration = Duration::from_secs(30);
-    if arguments.size < 16 {
+    let size = arguments.size;
+    if size < OpenLoop::MIN_SIZE {
         return Err(Failure::new(
             Exit::Usage,
-            format!("--size is {}, but must be at least 16", arguments.size),
+            format!(
+                "--size is {size}, but must be at least {}",
+                OpenLoop::MIN_SIZE
+            ),
         ));
     }
 
@@ -354,102 +347,45 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
     cluster::reach_brokers(&cluster).await?;
 
     let producer = Producer::new(&cluster, config);
-    // This record may create the topic. The id of the run marks our records, because the topic may have others.
-    let run: u64 = u64::from_be_bytes(
-        *uuid::Uuid::new_v4()
-            .as_bytes()
-            .first_chunk()
-            .expect("an id has 16 bytes"),
-    );
-    let mut value = payload(arguments.size);
-    value[..8].copy_from_slice(&run.to_be_bytes());
-    value[8..16].copy_from_slice(&u64::MAX.to_be_bytes());
-
-    let warm = Record {
-        topic: &arguments.topic,
-        value: Some(&value),
-        ..Record::default()
-    };
-    producer.send(warm).await?.wait().await?;
-
-    let mut consumer = Consumer::new(&cluster, consumer::Config::default());
-    consumer
-        .assign_topic(&arguments.topic, &[], Start::Latest, End::Never)
-        .await?;
+    let (run_id, _) = uuid::Uuid::new_v4().as_u64_pair();
+    let generator = OpenLoop::prepare(&cluster, &producer, &arguments.topic, size, run_id).await?;
 
     let interrupt = Interrupt::listen()?;
-    let started = Instant::now();
-    let rate = arguments.rate;
-    let records = arguments.records;
-    let sending = async {
-        for number in 0..records {
-            if interrupt.is_requested() {
-                return Ok(());
-            }
-            tokio::time::sleep_until((started + intended(number, rate)).into()).await;
-            value[8..16].copy_from_slice(&number.to_be_bytes());
-            producer
-                .send(Record {
-                    topic: &arguments.topic,
-                    value: Some(&value),
-                    ..Record::default()
-                })
-                .await?;
+    let mut recorder = Recorder::new(Total::Records(arguments.records));
+    let observe = |latencies: &[Duration]| {
+        for latency in latencies {
+            record_latency(&mut recorder.latencies, *latency);
+            recorder.count(size as u64);
         }
-
-        producer.flush().await?;
-        Ok::<(), Failure>(())
+        recorder.progress.show();
     };
+    let took = generator
+        .run(arguments.records, arguments.rate, &interrupt, observe)
+        .await?;
+    recorder.progress.finish("came back");
 
-    let mut stopped = interrupt.clone();
-    let reading = async {
-        let mut seen = 0;
-        let mut histogram = histogram();
-        let mut progress = Progress::new(Total::Records(records), false);
-        while seen < records {
-            let polled = tokio::select! {
-                polled = consumer.poll(TIMEOUT) => polled,
-                _ = stopped.wait() => break,
-            };
-            let Some(batch) = polled? else {
-                let what = format!(
-                    "{} did not come back within {TIMEOUT:?}",
-                    counted(records - seen, "record")
-                );
-                return Err(Failure::new(Exit::Timeout, what));
-            };
-
-            let now = started.elapsed();
-            for record in batch.records() {
-                if let Some(number) = number_of(record?.value, run) {
-                    note(&mut histogram, now.saturating_sub(intended(number, rate)));
-                    seen += 1;
-                }
-            }
-
-            (progress.records, progress.bytes) = (seen, seen * arguments.size as u64);
-            progress.show();
-        }
-
-        progress.finish("came back");
-        Ok(histogram)
-    };
-
-    let (sent, read) = tokio::join!(sending, reading);
-    sent?;
-    let histogram = read?;
-    let bytes = histogram.len() * arguments.size as u64;
-    let result = Measurement::new(histogram.len(), bytes, started.elapsed(), Some(&histogram));
-    output::describe(arguments.output.format, &result)?;
-    Failure::of_signal(&interrupt)
+    report(&arguments.output, &recorder.measurement(took), &interrupt)
 }
 
-/// Returns the number of a record of this run, and `None` for any other record.
-fn number_of(value: Option<&[u8]>, run: u64) -> Option<u64> {
-    let value = value?;
-    let own = u64::from_be_bytes(*value.first_chunk()?);
-    let number = u64::from_be_bytes(*value.get(8..)?.first_chunk()?);
-    (own == run && number != u64::MAX).then_some(number)
+/// Prints the result. A run that a signal has ended still has one, but fails afterwards.
+fn report(
+    output: &OutputArguments,
+    measurement: &Measurement,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    output::describe(output.format, measurement)?;
+    Failure::of_signal(interrupt)
+}
+
+impl From<latency::Error> for Failure {
+    fn from(error: latency::Error) -> Self {
+        let exit = match error {
+            latency::Error::Client(error) => return error.into(),
+            latency::Error::Timeout { .. } => Exit::Timeout,
+            latency::Error::Mismatch(_) | latency::Error::UnexpectedCount(_) => Exit::Other,
+        };
+        Self::new(exit, error.to_string())
+    }
 }
 
 #[cfg(test)]
@@ -457,22 +393,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_due_at_their_rate() {
-        for (number, rate, expected) in [
-            (0, 10, 0),
-            (1, 10, 100_000),
-            (15, 10, 1_500_000),
-            (1, 3, 333_333),
-        ] {
-            assert_eq!(intended(number, rate).as_micros(), expected);
-        }
-    }
-
-    #[test]
     fn percentiles_are_in_milliseconds() {
         let mut histogram = histogram();
         for ms in 1..=1000 {
-            note(&mut histogram, Duration::from_millis(ms));
+            record_latency(&mut histogram, Duration::from_millis(ms));
         }
         let found = percentiles(&histogram);
         let near = |found: f64, expected: f64| (found - expected).abs() <= expected / 500.0;
@@ -481,16 +405,7 @@ mod tests {
             "{found:?}"
         );
         assert_eq!(found.count, 1000);
-        note(&mut histogram, Duration::from_secs(1 << 20));
+        record_latency(&mut histogram, Duration::from_secs(1 << 20));
         assert!(percentiles(&histogram).max >= 3_600_000.0);
-    }
-
-    #[test]
-    fn only_records_of_this_run_count() {
-        let value = [7u64.to_be_bytes(), 5u64.to_be_bytes()].concat();
-        assert_eq!(number_of(Some(&value), 7), Some(5));
-        assert_eq!(number_of(Some(&value), 8), None);
-        assert_eq!(number_of(Some(b"short"), 7), None);
-        assert_eq!(number_of(None, 7), None);
     }
 }

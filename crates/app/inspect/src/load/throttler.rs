@@ -1,14 +1,17 @@
-//! Throttles a tool to a rate in records per second. A negative rate is unlimited, and at zero nothing is sent.
+//! Throttles a tool to a rate in records per second. A negative rate is unlimited, and at zero
+//! nothing is sent.
 use std::time::{Duration, Instant};
 
+/// Delays a sender that is ahead of its rate.
 #[derive(Debug)]
-pub(super) struct Throttler {
+pub struct Throttler {
     started: Instant,
     per_second: f64,
 }
 
 impl Throttler {
-    pub(super) fn new(started: Instant, per_second: f64) -> Self {
+    /// Creates a throttler for a sender that began at `started`.
+    pub fn new(started: Instant, per_second: f64) -> Self {
         Self {
             started,
             per_second,
@@ -16,7 +19,7 @@ impl Throttler {
     }
 
     /// Waits while `sent` records are more than there should be by now.
-    pub(super) async fn keep(&self, sent: u64) {
+    pub async fn wait_if_ahead(&self, sent: u64) {
         if self.per_second == 0.0 {
             return std::future::pending().await;
         }
