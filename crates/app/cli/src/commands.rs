@@ -1,6 +1,7 @@
 pub(crate) mod acl;
 pub(crate) mod audit;
 pub(crate) mod backup;
+mod build_note;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;

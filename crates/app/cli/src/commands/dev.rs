@@ -2,7 +2,7 @@
 mod network;
 mod overrides;
 
-use super::roles;
+use super::{build_note, roles};
 use crate::{
     failure::{Exit, Failure},
     schema_registry,
@@ -506,6 +506,10 @@ impl Banner<'_> {
                 "  Log      {}",
                 in_home(&log, tilde_folder().as_deref())
             ));
+        }
+
+        if let Some(text) = build_note::unoptimised() {
+            lines.extend([String::new(), text.to_owned()]);
         }
 
         let at = match self.kafka.port() {

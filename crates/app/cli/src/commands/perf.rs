@@ -1,6 +1,7 @@
 //! `mainstem perf`: measures throughput and latency of a cluster.
 //!
 //! [`inspect::load`] generates the load. This module summarizes and prints the measurements.
+use super::build_note;
 use crate::{
     cluster::{self, ClusterArguments},
     completion,
@@ -373,6 +374,11 @@ fn report(
     measurement: &Measurement,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
+    // The note belongs to the figures. A run that fails without any prints only its error.
+    if let Some(text) = build_note::unoptimised() {
+        note!("{text}");
+    }
+
     output::describe(output.format, measurement)?;
     Failure::of_signal(interrupt)
 }

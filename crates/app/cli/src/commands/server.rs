@@ -1,5 +1,5 @@
 //! `mainstem server`: runs a broker, a controller or both, with Kafka's settings.
-use super::roles;
+use super::{build_note, roles};
 use crate::{
     failure::{Exit, Failure},
     image::{self, Variables},
@@ -176,6 +176,7 @@ struct Banner {
     node_id: i32,
     log_dirs: String,
     is_for_zookeeper: bool,
+    build_note: Option<&'static str>,
 }
 
 impl Banner {
@@ -184,6 +185,7 @@ impl Banner {
             node_id: config.node.node_id.0,
             log_dirs: joined(config.log_dirs().iter().map(|path| path.display())),
             is_for_zookeeper: config.properties.contains_key("zookeeper.connect"),
+            build_note: build_note::unoptimised(),
         }
     }
 
@@ -206,15 +208,19 @@ impl Banner {
             ),
         };
 
-        let lines = [
+        let mut lines = vec![
             ready_line(self.node_id, now),
             format!("[{time}] INFO Listening on {addresses} (mainstem.server)"),
             format!(
                 "[{time}] INFO Data is in {} (mainstem.server)",
                 self.log_dirs
             ),
-            format!("[{time}] INFO {started}"),
         ];
+        if let Some(text) = self.build_note {
+            lines.push(format!("[{time}] INFO {text} (mainstem.server)"));
+        }
+
+        lines.push(format!("[{time}] INFO {started}"));
         lines.join("\n")
     }
 }
@@ -254,7 +260,11 @@ mod tests {
         let address =
             |(name, port): (&str, u16)| (name.to_owned(), SocketAddr::from(([127, 0, 0, 1], port)));
         let addresses = [("PLAINTEXT", 9092), ("CONTROLLER", 9093)].map(address);
-        let text = Banner::of(&config).lines(&addresses, &now);
+        let optimised = Banner {
+            build_note: None,
+            ..Banner::of(&config)
+        };
+        let text = optimised.lines(&addresses, &now);
         let lines: Vec<_> = text.lines().collect();
         assert_eq!(
             lines[1..],

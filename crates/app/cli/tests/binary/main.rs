@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod bad_input;
+mod build_note;
 mod connect;
 mod consume;
 mod container;
