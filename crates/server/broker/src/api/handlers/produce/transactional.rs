@@ -1,5 +1,7 @@
-//! Takes the transactional batches of produce requests through the gate of their transactions (KIP-890).
-use super::{PendingProduce, ValidBatch, note_refusal, refusal};
+//! Admits transactional batches only if their partitions belong to an open transaction (KIP-890).
+//!
+//! Otherwise a late batch could open a transaction in the log that no coordinator would ever end.
+use super::{PendingProduce, ValidBatch, count_failure, note_refusal, refusal};
 use crate::{
     api::handlers::transactional::producer,
     coordinators::transactions::{Entrant, GatedPartition},
@@ -18,15 +20,16 @@ const ADDS_PARTITION_FROM_VERSION: i16 = 12;
 
 /// Returns the batches that may be appended. The others have their error in the response.
 pub(super) async fn admit(
-    all: &mut [PendingProduce],
+    requests: &mut [PendingProduce],
     accepted: Vec<ValidBatch>,
 ) -> Vec<ValidBatch> {
     let mut admitted = Vec::with_capacity(accepted.len());
-    // A connection usually has one producer, whose partitions then share one request to the coordinator.
-    let mut by_entrant = BTreeMap::<_, Vec<_>>::new();
+    // A connection usually has one producer, whose partitions then share one request to the
+    // coordinator.
+    let mut by_producer = BTreeMap::<_, Vec<_>>::new();
     for mut batch in accepted {
         let header = BatchHeader::read(&batch.append.batch).expect("the batch was validated");
-        let request = &all[batch.slot.request];
+        let request = &requests[batch.slot.request];
         let Some(id) = request
             .transactional_id
             .clone()
@@ -36,38 +39,47 @@ pub(super) async fn admit(
             continue;
         };
 
-        let adds = request.context.version() >= ADDS_PARTITION_FROM_VERSION;
-        if adds {
+        let adds_partition = request.context.version() >= ADDS_PARTITION_FROM_VERSION;
+        if adds_partition {
             batch.append.first_sequence = FirstSequence::Zero;
         }
 
-        let topic = batch.topic.name.clone();
-        let partition = batch.target.clone();
         let target = GatedPartition {
-            topic,
-            partition,
+            topic: batch.topic.name.clone(),
+            partition: batch.partition.clone(),
             sequence: header.base_sequence,
         };
-        by_entrant
-            .entry((id, header.producer_id.0, header.producer_epoch.0, adds))
+        let producer = (
+            id,
+            header.producer_id.0,
+            header.producer_epoch.0,
+            adds_partition,
+        );
+        by_producer
+            .entry(producer)
             .or_default()
             .push((target, batch));
     }
 
-    let services = all[0].context.connection.services.clone();
-    for ((transactional_id, id, epoch, adds), batches) in by_entrant {
-        let version = if adds { Version::V2 } else { Version::V1 };
+    let services = requests[0].context.connection.services.clone();
+    for ((transactional_id, id, epoch, adds_partition), batches) in by_producer {
+        let version = if adds_partition {
+            Version::V2
+        } else {
+            Version::V1
+        };
         let entrant = Entrant {
             transactional_id,
             producer: producer(id, epoch),
             version,
         };
+
         let (targets, batches): (Vec<_>, Vec<_>) = batches.into_iter().unzip();
         let codes = services.transactions.admit(&entrant, &targets).await;
         for (batch, code) in batches.into_iter().zip(codes) {
             match code {
                 ErrorCode::NONE => admitted.push(batch),
-                code => refuse(&mut all[batch.slot.request], &batch, code),
+                code => refuse(&mut requests[batch.slot.request], &batch, code),
             }
         }
     }
@@ -80,28 +92,20 @@ fn refuse(request: &mut PendingProduce, batch: &ValidBatch, code: ErrorCode) {
     } = request;
     let (code, message) = for_version(code, context.version());
     let topic = &batch.topic;
-    let index = batch.target.index;
-    context.connection.counters.of_topic(
-        &topic.counters,
-        |topic| &topic.failed_produce_requests,
-        1,
-    );
+    let index = batch.partition.index;
+    count_failure(context, topic);
 
-    let topic_id = response.responses[batch.slot.topic].topic_id;
-    note_refusal(
-        context,
-        NamedPartition {
-            topic: &topic.name,
-            topic_id,
-            index,
-        },
-        batch.facts.sequences,
-        code,
-    );
-    *batch.slot.answer(response) = refusal(index, code, message.map(str::to_owned));
+    let named = NamedPartition {
+        topic: &topic.name,
+        topic_id: response.responses[batch.slot.topic].topic_id,
+        index,
+    };
+    note_refusal(context, named, batch.facts.sequences, code);
+    *batch.slot.entry(response) = refusal(index, code, message.map(str::to_owned));
 }
 
-/// Returns an error that clients of this version handle, and its message. All of them retry NOT_ENOUGH_REPLICAS.
+/// Returns an error that clients of this version handle, and its message. All of them retry
+/// NOT_ENOUGH_REPLICAS.
 fn for_version(code: ErrorCode, version: i16) -> (ErrorCode, Option<&'static str>) {
     match code {
         ErrorCode::COORDINATOR_NOT_AVAILABLE => (
