@@ -1,17 +1,20 @@
-//! Incremental fetch sessions: what a fetcher asked for before, so that it need not say it again (KIP-227).
+//! Incremental fetch sessions: what a fetcher asked for before, so that it need not say it again
+//! (KIP-227).
 //!
-//! A session remembers partitions in an order. A fetch names only what changed; an answer names only what
-//! has news. Each answer moves the partitions that had records to the end of the order, so that a response
-//! limit cannot starve the rest. Sessions are numbered by epoch: a request carries the epoch after the last
-//! one answered, else it is refused and the fetcher starts over.
+//! A session remembers partitions in an order. A request lists only the partitions whose position
+//! has changed, and a response only those with new records or offsets. Each response moves the
+//! partitions that had records to the end of the order, so that a size limit cannot starve the
+//! rest. A request must carry the session's next epoch; otherwise it is refused and the fetcher
+//! starts over.
 //!
-//! There are at most `slots` sessions. A full cache makes room by dropping one that was not used for
-//! [`EVICTION_AGE_MS`]; or, for a follower, one of a consumer; or one with fewer partitions that was opened longer ago
-//! than that. Else the fetcher goes without a session, and so it does if all sessions together would remember too many
-//! partitions.
+//! There are at most `slots` sessions. A full cache evicts a session that was not used for
+//! [`EVICTION_AGE_MS`]. Failing that, it evicts one of lower [`Priority`] that has been in use for
+//! longer than that; a follower may evict a consumer at any age. Otherwise the fetcher goes without
+//! a session, as it does if all sessions together would have too many partitions.
 //!
-//! A follower's session may have thousands of partitions of which hardly any has news. It has a [`Waiter`], which the partitions
-//! wake, and a fetch looks only at those that did, and at what is still to be told.
+//! A follower's session may have thousands of partitions, of which hardly any changes. So it has a
+//! [`Waiter`] that the partitions wake, and a fetch reads only the partitions that are due: those
+//! that woke it, and those with something left to report.
 //!
 //! Not here: reading, waiting, the wire. Sources: KIP-227, KIP-516 (topic ids).
 use crate::partitions::waiters::Waiter;
@@ -53,7 +56,7 @@ pub(crate) struct Interest {
     pub max_bytes: i32,
 }
 
-/// What the last answer said of a partition, to leave it out while that is still true.
+/// The offsets of a partition in the last response. It is left out while they stay the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LastResponse {
     pub high_watermark: Offset,
@@ -68,12 +71,12 @@ impl LastResponse {
 }
 
 #[derive(Debug)]
-struct WatchedPartitions {
+struct CachedPartition {
     interest: Interest,
-    told: LastResponse,
-    /// Place in the session's order.
-    turn: u64,
-    /// The number of the partition with the session's waiter.
+    reported: LastResponse,
+    /// The key of the partition in [`Session::order`].
+    rank: u64,
+    /// The number by which the session's waiter knows the partition. Unused for consumers.
     number: usize,
 }
 
@@ -85,78 +88,87 @@ struct Session {
     from_follower: bool,
     opened_ms: i64,
     last_used_ms: i64,
-    partitions: HashMap<PartitionKey, WatchedPartitions>,
+    partitions: HashMap<PartitionKey, CachedPartition>,
     order: BTreeMap<u64, PartitionKey>,
-    next_turn: u64,
-    /// Of a follower's session.
-    news: Option<ChangedPartitions>,
+    last_rank: u64,
+    /// Only a follower's session tracks changes. A consumer's fetch reads all partitions.
+    changes: Option<ChangedPartitions>,
 }
 
-/// What a follower's session must look at.
+/// Decides which sessions keep their slots: those of followers first, then the larger ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Priority {
+    from_follower: bool,
+    partitions: usize,
+}
+
+/// The partitions that a follower's next fetch must read.
 #[derive(Debug, Default)]
 struct ChangedPartitions {
     waiter: Arc<Waiter>,
-    /// Partitions that the next fetch looks at in any case.
+    /// The numbers of the partitions to read, beside those that wake the waiter.
     due: BTreeSet<usize>,
     by_number: HashMap<usize, PartitionKey>,
-    next_number: usize,
+    last_number: usize,
 }
 
 impl ChangedPartitions {
     fn add(&mut self, key: &PartitionKey) -> usize {
-        self.next_number += 1;
-        self.by_number.insert(self.next_number, key.clone());
-        self.due.insert(self.next_number);
-        self.next_number
+        self.last_number += 1;
+        self.by_number.insert(self.last_number, key.clone());
+        self.due.insert(self.last_number);
+        self.last_number
     }
 }
 
 impl Session {
     fn watch(&mut self, key: PartitionKey, interest: Interest) {
-        if let Some(watched) = self.partitions.get_mut(&key) {
-            watched.interest = interest;
-            if let Some(news) = &mut self.news {
-                news.due.insert(watched.number);
+        if let Some(cached) = self.partitions.get_mut(&key) {
+            cached.interest = interest;
+            if let Some(changes) = &mut self.changes {
+                changes.due.insert(cached.number);
             }
             return;
         }
 
-        let turn = self.take_turn();
-        self.order.insert(turn, key.clone());
-        let number = self.news.as_mut().map_or(0, |news| news.add(&key));
+        let rank = self.next_rank();
+        self.order.insert(rank, key.clone());
+        let number = self.changes.as_mut().map_or(0, |changes| changes.add(&key));
         self.partitions.insert(
             key,
-            WatchedPartitions {
+            CachedPartition {
                 interest,
-                told: LastResponse::NOTHING,
-                turn,
+                reported: LastResponse::NOTHING,
+                rank,
                 number,
             },
         );
     }
 
     fn forget(&mut self, key: &PartitionKey) {
-        if let Some(watched) = self.partitions.remove(key) {
-            self.order.remove(&watched.turn);
-            if let Some(news) = &mut self.news {
-                news.due.remove(&watched.number);
-                news.by_number.remove(&watched.number);
+        if let Some(cached) = self.partitions.remove(key) {
+            self.order.remove(&cached.rank);
+            if let Some(changes) = &mut self.changes {
+                changes.due.remove(&cached.number);
+                changes.by_number.remove(&cached.number);
             }
         }
     }
 
-    fn take_turn(&mut self) -> u64 {
-        self.next_turn += 1;
-        self.next_turn
+    fn next_rank(&mut self) -> u64 {
+        self.last_rank += 1;
+        self.last_rank
     }
 
-    /// What a newcomer must exceed to take its slot: followers go before consumers, then those of more partitions.
-    fn worth(&self) -> (bool, usize) {
-        (self.from_follower, self.partitions.len())
+    fn priority(&self) -> Priority {
+        Priority {
+            from_follower: self.from_follower,
+            partitions: self.partitions.len(),
+        }
     }
 
-    /// Whether it was in use for long enough to be compared by its worth.
-    fn is_settled(&self) -> bool {
+    /// Whether it was in use for long enough that a session of higher priority may evict it.
+    fn is_old_enough_to_evict(&self) -> bool {
         self.last_used_ms - self.opened_ms > EVICTION_AGE_MS
     }
 
@@ -169,29 +181,29 @@ impl Session {
 
     /// The partitions that are due, in the order of fairness.
     fn due(&self) -> Vec<(PartitionKey, Interest)> {
-        let Some(news) = &self.news else {
+        let Some(changes) = &self.changes else {
             return self.wanted();
         };
-        let due = news
+        let due = changes
             .due
             .iter()
-            .filter_map(|number| news.by_number.get(number));
+            .filter_map(|number| changes.by_number.get(number));
         let mut due: Vec<_> = due.map(|key| (&self.partitions[key], key)).collect();
-        due.sort_unstable_by_key(|(watched, _)| watched.turn);
+        due.sort_unstable_by_key(|(cached, _)| cached.rank);
         due.into_iter()
-            .map(|(watched, key)| (key.clone(), watched.interest))
+            .map(|(cached, key)| (key.clone(), cached.interest))
             .collect()
     }
 
     /// Makes partitions due that have woken the waiter. Returns whether there are any.
     fn take_changes(&mut self) -> bool {
-        let Some(news) = &mut self.news else {
+        let Some(changes) = &mut self.changes else {
             return false;
         };
-        let mut woken = news.waiter.take_changed();
-        woken.retain(|number| news.by_number.contains_key(number));
+        let mut woken = changes.waiter.take_changed();
+        woken.retain(|number| changes.by_number.contains_key(number));
         let is_any = !woken.is_empty();
-        news.due.extend(woken);
+        changes.due.extend(woken);
         is_any
     }
 }
@@ -220,37 +232,53 @@ pub(crate) enum Error {
 /// How an admitted fetch is to be answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AdmittedFetch {
-    /// The session to name in the answer; [`NO_SESSION`] when the answer opens none.
+    /// The session id for the response, or [`NO_SESSION`].
     pub session_id: i32,
-    /// Whether partitions without news are left out.
+    /// Whether the response leaves out unchanged partitions.
     pub incremental: bool,
-    /// What to read, in order of fairness. For a follower that goes on with its session: what may have news.
+    /// The partitions to read, in the session's order. A follower's incremental fetch has only
+    /// those that are due.
     pub wanted: Vec<(PartitionKey, Interest)>,
+}
+
+impl AdmittedFetch {
+    fn without_session(wanted: Vec<(PartitionKey, Interest)>) -> Self {
+        Self {
+            session_id: NO_SESSION,
+            incremental: false,
+            wanted,
+        }
+    }
 }
 
 /// What a follower's fetch registers with the partitions that it looks at.
 #[derive(Clone, Debug)]
 pub(crate) struct Registration {
     pub waiter: Arc<Waiter>,
-    /// In the order of what is wanted.
+    /// This list and the next are in the order of [`AdmittedFetch::wanted`].
     numbers: Vec<usize>,
-    told: Vec<LastResponse>,
+    reported: Vec<LastResponse>,
 }
 
 impl Registration {
-    /// The number under which a partition wakes the waiter, and what the follower knows of it.
-    pub(crate) fn of(&self, place: usize) -> (usize, LastResponse) {
-        (self.numbers[place], self.told[place])
+    /// Returns the number under which the partition at this index wakes the waiter.
+    pub(crate) fn number(&self, index: usize) -> usize {
+        self.numbers[index]
+    }
+
+    /// Returns what the follower knows of the partition at this index.
+    pub(crate) fn last_response(&self, index: usize) -> LastResponse {
+        self.reported[index]
     }
 }
 
-/// What one partition's part of an answer held.
+/// A summary of one partition's part of a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PartitionResponse {
-    pub told: LastResponse,
+    pub reported: LastResponse,
     pub has_records: bool,
-    /// Errors, diverging epochs and preferred replicas are news each time.
-    pub must_tell: bool,
+    /// Errors, diverging epochs and preferred replicas are reported even if they are unchanged.
+    pub must_report: bool,
     /// The partition is to be looked at again with the next fetch.
     pub has_more: bool,
 }
@@ -258,16 +286,16 @@ pub(crate) struct PartitionResponse {
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots: usize,
-    /// Most partitions of all sessions together.
-    most_partitions: usize,
+    /// Maximum number of partitions in all sessions together.
+    max_partitions: usize,
     sessions: HashMap<i32, Session>,
 }
 
 impl FetchSessions {
-    pub(crate) fn new(slots: usize, most_partitions: usize) -> Self {
+    pub(crate) fn new(slots: usize, max_partitions: usize) -> Self {
         Self {
             slots,
-            most_partitions,
+            max_partitions,
             sessions: HashMap::new(),
         }
     }
@@ -283,7 +311,8 @@ impl FetchSessions {
             .sum()
     }
 
-    /// Admits a request. `new_id` draws a candidate for a new session's id; zero and ids in use are passed over.
+    /// Admits a request. `new_id` draws a candidate for a new session's id; zero and ids in use are
+    /// passed over.
     pub(crate) fn admit(
         &mut self,
         now_ms: i64,
@@ -293,11 +322,7 @@ impl FetchSessions {
         match request.epoch {
             FINAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(AdmittedFetch {
-                    session_id: NO_SESSION,
-                    incremental: false,
-                    wanted: request.partitions,
-                })
+                Ok(AdmittedFetch::without_session(request.partitions))
             }
             INITIAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
@@ -307,47 +332,49 @@ impl FetchSessions {
         }
     }
 
-    /// Notes what an answer says. Returns whether this partition belongs into it.
-    pub(crate) fn note(
+    /// Records what a fetch has found in a partition. Returns whether the response must include it.
+    pub(crate) fn record_response(
         &mut self,
         admitted: &AdmittedFetch,
         key: &PartitionKey,
-        answered: PartitionResponse,
+        response: PartitionResponse,
     ) -> bool {
         let Some(session) = self.sessions.get_mut(&admitted.session_id) else {
             return true;
         };
-        let turn = answered.has_records.then(|| session.take_turn());
-        let Some(watched) = session.partitions.get_mut(key) else {
+        let rank = response.has_records.then(|| session.next_rank());
+        let Some(cached) = session.partitions.get_mut(key) else {
             return true;
         };
 
-        let has_news = answered.has_records || answered.must_tell || watched.told != answered.told;
-        // An error was told instead of the marks, which are news again once it has passed.
-        watched.told = if answered.must_tell {
+        let has_changed =
+            response.has_records || response.must_report || cached.reported != response.reported;
+        // An error replaces the offsets, so they must be reported again once it has passed.
+        cached.reported = if response.must_report {
             LastResponse::NOTHING
         } else {
-            answered.told
+            response.reported
         };
 
-        if let Some(news) = &mut session.news {
+        if let Some(changes) = &mut session.changes {
             // A fetch that looked at everything has not registered the session's waiter.
             let is_due = !admitted.incremental
-                || answered.has_records
-                || answered.must_tell
-                || answered.has_more;
-            match is_due {
-                true => drop(news.due.insert(watched.number)),
-                false => drop(news.due.remove(&watched.number)),
+                || response.has_records
+                || response.must_report
+                || response.has_more;
+            if is_due {
+                changes.due.insert(cached.number);
+            } else {
+                changes.due.remove(&cached.number);
             }
         }
 
-        if let Some(turn) = turn {
-            session.order.remove(&watched.turn);
-            watched.turn = turn;
-            session.order.insert(turn, key.clone());
+        if let Some(rank) = rank {
+            session.order.remove(&cached.rank);
+            cached.rank = rank;
+            session.order.insert(rank, key.clone());
         }
-        has_news || !admitted.incremental
+        has_changed || !admitted.incremental
     }
 
     fn open(
@@ -357,16 +384,13 @@ impl FetchSessions {
         mut new_id: impl FnMut() -> i32,
     ) -> AdmittedFetch {
         let wanted = request.partitions;
-        let too_many = self.partition_count() + wanted.len() > self.most_partitions;
-        if wanted.is_empty()
-            || too_many
-            || !self.make_room(now_ms, (request.from_follower, wanted.len()))
-        {
-            return AdmittedFetch {
-                session_id: NO_SESSION,
-                incremental: false,
-                wanted,
-            };
+        let too_many = self.partition_count() + wanted.len() > self.max_partitions;
+        let priority = Priority {
+            from_follower: request.from_follower,
+            partitions: wanted.len(),
+        };
+        if wanted.is_empty() || too_many || !self.make_room(now_ms, priority) {
+            return AdmittedFetch::without_session(wanted);
         }
 
         let session_id = std::iter::repeat_with(|| new_id() & i32::MAX)
@@ -380,8 +404,8 @@ impl FetchSessions {
             last_used_ms: now_ms,
             partitions: HashMap::new(),
             order: BTreeMap::new(),
-            next_turn: 0,
-            news: request.from_follower.then(ChangedPartitions::default),
+            last_rank: 0,
+            changes: request.from_follower.then(ChangedPartitions::default),
         };
 
         for (key, interest) in &wanted {
@@ -407,10 +431,10 @@ impl FetchSessions {
                 expected: session.next_epoch,
             });
         }
-
         if session.by_id != request.by_id {
             return Err(Error::MixedNaming);
         }
+
         let before = session.partitions.len();
         for (key, interest) in request.partitions {
             session.watch(key, interest);
@@ -420,26 +444,19 @@ impl FetchSessions {
         }
 
         session.last_used_ms = now_ms;
-        session.next_epoch = if request.epoch == i32::MAX {
-            1
-        } else {
-            request.epoch + 1
-        };
+        // The epoch wraps to 1, because 0 opens a session and -1 closes it.
+        session.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
 
         let is_empty = session.partitions.is_empty();
         let has_grown = session.partitions.len() > before;
 
         // A client that is answered without a session begins a new one.
-        if is_empty || has_grown && self.partition_count() > self.most_partitions {
+        if is_empty || has_grown && self.partition_count() > self.max_partitions {
             let wanted = self
                 .sessions
                 .remove(&session_id)
                 .map_or(Vec::new(), |session| session.wanted());
-            return Ok(AdmittedFetch {
-                session_id: NO_SESSION,
-                incremental: false,
-                wanted,
-            });
+            return Ok(AdmittedFetch::without_session(wanted));
         }
 
         let session = self
@@ -454,33 +471,34 @@ impl FetchSessions {
         })
     }
 
-    /// What a follower's fetch needs to wait for news. `None` if it looks at everything.
+    /// Returns what a follower's incremental fetch needs to wait for changes. `None` for other
+    /// fetches.
     pub(crate) fn registration(&self, admitted: &AdmittedFetch) -> Option<Registration> {
         let session = self
             .sessions
             .get(&admitted.session_id)
             .filter(|_| admitted.incremental)?;
-        let news = session.news.as_ref()?;
-        let watched = admitted
+        let changes = session.changes.as_ref()?;
+
+        let (numbers, reported) = admitted
             .wanted
             .iter()
-            .map(|(key, _)| session.partitions.get(key));
-        let (numbers, told) = watched
-            .map(|watched| {
-                watched.map_or((0, LastResponse::NOTHING), |watched| {
-                    (watched.number, watched.told)
-                })
+            .map(|(key, _)| match session.partitions.get(key) {
+                Some(cached) => (cached.number, cached.reported),
+                // Another request has removed it. No partition has the number 0.
+                None => (0, LastResponse::NOTHING),
             })
             .unzip();
+
         Some(Registration {
-            waiter: news.waiter.clone(),
+            waiter: changes.waiter.clone(),
             numbers,
-            told,
+            reported,
         })
     }
 
-    /// What a follower's fetch looks at now that it has waited. `None` if nothing has come since.
-    pub(crate) fn news(&mut self, admitted: &AdmittedFetch) -> Option<AdmittedFetch> {
+    /// Returns the fetch with the partitions that have changed while it waited. `None` if none has.
+    pub(crate) fn with_changes(&mut self, admitted: &AdmittedFetch) -> Option<AdmittedFetch> {
         let session = self.sessions.get_mut(&admitted.session_id)?;
         session.take_changes().then(|| AdmittedFetch {
             wanted: session.due(),
@@ -488,27 +506,31 @@ impl FetchSessions {
         })
     }
 
-    /// Whether a slot is free now for a newcomer of this [worth](Session::worth).
-    fn make_room(&mut self, now_ms: i64, worth: (bool, usize)) -> bool {
+    /// Evicts a session if that is needed and allowed. Returns whether a slot is free.
+    fn make_room(&mut self, now_ms: i64, priority: Priority) -> bool {
         if self.sessions.len() < self.slots {
             return true;
         }
-        let (for_follower, _) = worth;
+
         let stale = self
             .sessions
             .iter()
             .filter(|(_, session)| now_ms - session.last_used_ms > EVICTION_AGE_MS)
             .min_by_key(|(id, session)| (session.last_used_ms, **id));
-        let least_worth = || {
-            let may_go = |session: &Session| {
-                session.is_settled() || (for_follower && !session.from_follower)
+        let lowest_priority = || {
+            let is_evictable = |session: &Session| {
+                session.is_old_enough_to_evict()
+                    || (priority.from_follower && !session.from_follower)
             };
-            let candidates = self.sessions.iter().filter(|(_, session)| may_go(session));
-            let least = candidates.min_by_key(|(id, session)| (session.worth(), **id));
-            least.filter(|(_, session)| session.worth() < worth)
+            let candidates = self
+                .sessions
+                .iter()
+                .filter(|(_, session)| is_evictable(session));
+            let least = candidates.min_by_key(|(id, session)| (session.priority(), **id));
+            least.filter(|(_, session)| session.priority() < priority)
         };
 
-        let victim = stale.or_else(least_worth).map(|(id, _)| *id);
+        let victim = stale.or_else(lowest_priority).map(|(id, _)| *id);
         victim.is_some_and(|id| self.sessions.remove(&id).is_some())
     }
 }
@@ -564,15 +586,15 @@ mod tests {
             .unwrap()
     }
 
-    fn told(high_watermark: i64, has_records: bool) -> PartitionResponse {
-        let told = LastResponse {
+    fn reported(high_watermark: i64, has_records: bool) -> PartitionResponse {
+        let reported = LastResponse {
             high_watermark: Offset(high_watermark),
             log_start_offset: Offset(0),
         };
         PartitionResponse {
-            told,
+            reported,
             has_records,
-            must_tell: false,
+            must_report: false,
             has_more: false,
         }
     }
@@ -654,7 +676,7 @@ mod tests {
         let first = open(&mut sessions, 0, &[0, 1, 2]);
         for partition in 0..3 {
             assert!(
-                sessions.note(&first, &key(partition), told(5, false)),
+                sessions.record_response(&first, &key(partition), reported(5, false)),
                 "a full answer names everything"
             );
         }
@@ -662,14 +684,14 @@ mod tests {
         let second = sessions
             .admit(1, request(first.session_id, 1, &[], &[]), || 1)
             .unwrap();
-        assert!(sessions.note(&second, &key(0), told(6, true)));
-        assert!(!sessions.note(&second, &key(1), told(5, false)));
-        assert!(sessions.note(
+        assert!(sessions.record_response(&second, &key(0), reported(6, true)));
+        assert!(!sessions.record_response(&second, &key(1), reported(5, false)));
+        assert!(sessions.record_response(
             &second,
             &key(2),
             PartitionResponse {
-                must_tell: true,
-                ..told(5, false)
+                must_report: true,
+                ..reported(5, false)
             }
         ));
 
@@ -678,10 +700,10 @@ mod tests {
             .unwrap();
         assert_eq!(partitions_of(&third), [1, 2, 0]);
         assert!(
-            sessions.note(&third, &key(2), told(5, false)),
+            sessions.record_response(&third, &key(2), reported(5, false)),
             "after an error the marks are news"
         );
-        assert!(!sessions.note(&third, &key(0), told(6, false)));
+        assert!(!sessions.record_response(&third, &key(0), reported(6, false)));
     }
 
     /// Partitions that have nothing new cost nothing.
@@ -701,7 +723,7 @@ mod tests {
             .unwrap();
 
         for partition in 0..4 {
-            sessions.note(&first, &key(partition), told(5, false));
+            sessions.record_response(&first, &key(partition), reported(5, false));
         }
         let mut epoch = 0;
         let mut resume = |sessions: &mut FetchSessions, named: &[i32]| {
@@ -725,25 +747,25 @@ mod tests {
         let registration = sessions.registration(&all).unwrap();
         let partitions: [crate::partitions::waiters::Waiters; 4] = Default::default();
         for (place, partition) in partitions.iter().enumerate() {
-            partition.register(&registration.waiter, registration.of(place).0);
+            partition.register(&registration.waiter, registration.number(place));
             let has_more = place == 1;
-            sessions.note(
+            sessions.record_response(
                 &all,
                 &key(place as i32),
                 PartitionResponse {
                     has_more,
-                    ..told(5, false)
+                    ..reported(5, false)
                 },
             );
         }
 
-        assert!(sessions.news(&all).is_none());
+        assert!(sessions.with_changes(&all).is_none());
         partitions[2].wake_all();
-        assert_eq!(partitions_of(&sessions.news(&all).unwrap()), [1, 2]);
+        assert_eq!(partitions_of(&sessions.with_changes(&all).unwrap()), [1, 2]);
         let next = resume(&mut sessions, &[0]);
         assert_eq!(partitions_of(&next), [0, 1, 2]);
         for partition in 0..3 {
-            sessions.note(&next, &key(partition), told(5, false));
+            sessions.record_response(&next, &key(partition), reported(5, false));
         }
 
         partitions[3].mark_all();
@@ -783,8 +805,8 @@ mod tests {
         );
     }
 
-    /// Opens a session of so many partitions, uses it up to `used_ms`, and returns whether one of `newcomers`
-    /// partitions takes its only slot right after that.
+    /// Opens a session of so many partitions, uses it up to `used_ms`, and returns whether one of
+    /// `newcomers` partitions takes its only slot right after that.
     fn is_displaced(partitions: i32, used_ms: i64, newcomers: i32) -> bool {
         let mut sessions = FetchSessions::new(1, 100);
         let all = |count: i32| (0..count).collect::<Vec<_>>();

@@ -1,22 +1,18 @@
-//! What a fetch finds in its partitions, and how long it waits for more.
+//! Reads one partition for a fetch.
 //!
-//! Only what is at hand is read on the thread that serves connections. What the disk must be asked for is found by a thread
-//! that may wait, and many partitions are looked at in turns. Records that are long stay in their files: the connection
-//! sends them from there.
-use super::{Follower, Limits, STORAGE_ERROR_FROM_VERSION};
-use crate::{
-    api::request::RequestContext,
-    context::read_threads::on_read_thread,
-    partitions::{
-        fetch_sessions::{
-            AdmittedFetch, Interest, LastResponse, PartitionKey, Registration, TopicKey,
-        },
-        followed::FollowerPartition,
-        partition::{Partition, compare_epochs, storage_error_code},
-        tiering::RemoteLog,
-        topics::{Topic, TopicTable},
-        waiters::Waiter,
-    },
+//! The steps are: find the replica, check the fetcher's position, compute the limits, and read from
+//! the local log or the remote tier. Large records stay in their files, and the connection sends
+//! them from there.
+use super::{
+    Fetch, Follower,
+    parts::{Part, Parts},
+};
+use crate::partitions::{
+    fetch_sessions::{Interest, PartitionKey, TopicKey},
+    followed::FollowerPartition,
+    partition::{Partition, compare_epochs, storage_error_code},
+    tiering::RemoteLog,
+    topics::{Topic, TopicTable},
 };
 use base::{LeaderEpoch, Offset};
 use protocol::{
@@ -24,226 +20,155 @@ use protocol::{
     fetch::response::{AbortedTransaction, EpochEndOffset, PartitionData},
 };
 use replication::{Allowance, FetchPosition};
-use std::{ops::Range, sync::Arc, task::Poll, time::Duration};
-use storage::{FileRecords, Log, Read, RecordLocation, fs::cached_only};
-use tokio::time::Instant;
+use std::{ops::Range, sync::Arc, task::Poll};
+use storage::{Log, Read, RecordLocation};
 use wire::RecordBytes;
 
-/// Partitions that are looked at before other connections of the thread have their turn.
-const TURN: usize = 64;
-/// Records in a file up to this length are read at once: one write sends them with all the rest, and the file may be closed.
-const SHORT: usize = 32 << 10;
+/// Records in a file up to this size are copied into the response. One write then sends them with
+/// all the rest, and the file may be closed.
+const MAX_INLINE_BYTES: usize = 32 << 10;
 
-/// A fetch that was admitted.
-pub(super) struct Fetch {
-    pub context: RequestContext,
-    pub admitted: AdmittedFetch,
-    pub limits: Arc<Limits>,
-}
-
-/// What is answered about one partition.
-#[derive(Debug)]
-pub(super) struct Part {
-    pub data: PartitionData,
-    /// Its records, where `data` has but room for them.
-    pub file: Option<FileRecords>,
-    /// There are records that the fetcher does not have, or it is a follower that may join the in-sync replicas.
-    pub has_more: bool,
-    /// Its records are on their way from the remote tier.
-    is_loading: bool,
-    /// It must not wait.
-    is_urgent: bool,
-    /// What the throttle allowed, if it applies.
-    allowance: Option<Allowance>,
-}
-
-impl Part {
-    pub(super) fn record_bytes(&self) -> usize {
-        self.data.records.as_ref().map_or(0, RecordBytes::len)
-    }
-
-    /// The bytes that count for the throttle.
-    pub(super) fn throttled_bytes(&self) -> usize {
-        self.allowance.map_or(0, |_| self.record_bytes())
-    }
-}
-
-/// What was found, in the order of what is wanted.
-#[derive(Debug, Default)]
-struct Parts {
-    parts: Vec<Part>,
-    bytes: usize,
-    /// How many parts must not wait.
-    urgent: usize,
-    throttled_bytes: usize,
-    /// When the throttle lets records go that it has held back.
-    paused_until: Option<Instant>,
-}
-
-impl Parts {
-    /// Puts a part in its place, of which nothing is [left](Self::clear).
-    fn put(&mut self, place: usize, part: Part) {
-        self.bytes += part.record_bytes();
-        self.throttled_bytes += part.throttled_bytes();
-        if let Some(Allowance::PausedUntil(until)) = part.allowance {
-            self.paused_until = Some(until.into());
-        }
-        self.urgent += usize::from(part.is_urgent);
-        match self.parts.get_mut(place) {
-            Some(old) => *old = part,
-            None => self.parts.push(part),
-        }
-    }
-
-    /// Lets go of the records of a part.
-    fn clear(&mut self, place: usize) {
-        let Some(part) = self.parts.get_mut(place) else {
-            return;
-        };
-        self.bytes -= part.record_bytes();
-        self.throttled_bytes -= part.throttled_bytes();
-        self.urgent -= usize::from(std::mem::take(&mut part.is_urgent));
-        part.data.records = Some(RecordBytes::new());
-        part.file = None;
-    }
-
-    fn is_loading(&self) -> bool {
-        self.parts.iter().any(|part| part.is_loading)
-    }
-
-    /// The time until which a fetch waits for changes.
-    fn wait_until(&self, deadline: Instant) -> Instant {
-        self.paused_until
-            .map_or(deadline, |until| until.min(deadline))
-    }
-
-    /// Lets go of all records. Returns the places where they were.
-    fn release_records(&mut self) -> Vec<usize> {
-        if self.bytes == 0 {
-            return Vec::new();
-        }
-        let places = self
-            .parts
-            .iter()
-            .enumerate()
-            .filter(|(_, part)| part.record_bytes() > 0);
-        let places: Vec<usize> = places.map(|(place, _)| place).collect();
-        places.iter().for_each(|place| self.clear(*place));
-        places
-    }
+/// How the fetcher's position relates to this log.
+#[derive(Default)]
+struct PositionCheck {
+    /// Where the fetcher must truncate, if it has records that this log lacks.
+    diverging: Option<EpochEndOffset>,
+    /// Such a follower may join the in-sync replicas with its next fetch, even without new records.
+    is_follower_out_of_sync: bool,
 }
 
 impl Fetch {
-    /// Looks at all partitions, and then at those that change, until there is enough to say or no more time.
-    pub(super) async fn read_when_ready(self: &Arc<Self>) -> Vec<Part> {
-        let begun = Instant::now();
-        let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
-        let mut found = self.look_at(Parts::default(), &everything).await;
-        let deadline = begun + self.max_wait(&found);
-        if self.is_enough(&found) || deadline == begun || everything.is_empty() {
-            return found.parts;
+    /// Reads one partition. `others` are the parts that already count for the limits.
+    pub(super) fn read_partition(
+        &self,
+        topics: &TopicTable,
+        key: &PartitionKey,
+        interest: &Interest,
+        others: &Parts,
+    ) -> Result<Part, ErrorCode> {
+        let source = self.find_source(topics, key)?;
+        let is_only_replica =
+            || matches!(&source, Source::Leader(partition) if !partition.has_followers());
+        if self.context.node().is_isolated() && self.limits.follower.is_none() && !is_only_replica()
+        {
+            // The consumer would wait here for records that another leader has.
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
 
-        let waiter = Arc::new(Waiter::default());
-        self.watch(&waiter, &everything);
+        compare_epochs(interest.current_leader_epoch, source.leader_epoch())?;
+        let position = self.check_position(&source, interest)?;
 
-        // What changed before the registration wakes nobody.
-        let mut changed = self.changed_since(&found);
+        // The bounds move, so they are read once: the response must agree with its records.
+        let log = source.log();
+        let bounds = ReadBounds::of(log);
+        let mut part = Part::new(PartitionData {
+            partition_index: key.partition,
+            high_watermark: bounds.high_watermark.0,
+            last_stable_offset: bounds.last_stable_offset.0,
+            log_start_offset: log.earliest_offset().0,
+            aborted_transactions: self.limits.read_committed.then(Vec::new),
+            records: Some(RecordBytes::new()),
+            ..Default::default()
+        });
 
-        // Where records are that are not held while the fetch waits.
-        let mut released = Vec::new();
-        loop {
-            if !changed.is_empty() {
-                changed.append(&mut released);
-                changed.sort_unstable();
-                changed.dedup();
-                found = self.look_at(found, &changed).await;
-                if self.is_enough(&found) {
-                    return found.parts;
-                }
+        if let Some(diverging) = position.diverging {
+            part.data.diverging_epoch = diverging;
+            part.data.aborted_transactions = None;
+            part.is_urgent = true;
+            return Ok(part);
+        }
+
+        let from = interest.fetch_offset;
+        if let (Source::Leader(partition), Some(rack)) = (&source, &self.limits.rack)
+            && let Some(nearest) = partition.nearest(rack, from, &self.context.node().image())
+        {
+            part.data.preferred_read_replica = nearest.0;
+            part.is_urgent = true;
+            return Ok(part);
+        }
+
+        let upper_bound = match &self.limits.follower {
+            Some(_) => log.log_end_offset(),
+            None if self.limits.read_committed => bounds.last_stable_offset,
+            None => bounds.high_watermark,
+        };
+        part.has_more = from < upper_bound || position.is_follower_out_of_sync;
+        if from >= upper_bound {
+            return Ok(part);
+        }
+
+        let remote = self.remote_log(&source, from)?;
+        part.allowance = self.allowance(&source);
+        let Some(read) = self.limited_read(interest, upper_bound, part.allowance, others) else {
+            return Ok(part);
+        };
+
+        match remote {
+            Some(remote) => self.read_remote(remote, key, read, part),
+            None => {
+                self.read_local(&source, read, &mut part)?;
+                Ok(part)
             }
-
-            released.append(&mut found.release_records());
-            changed =
-                match tokio::time::timeout_at(found.wait_until(deadline), waiter.changed()).await {
-                    Ok(changed) => changed,
-                    Err(_) => return self.look_at(found, &released).await.parts,
-                };
-
-            // First the registration, then another look: what is appended in between wakes the waiter.
-            self.watch(&waiter, &changed);
         }
     }
 
-    /// The same for a follower that goes on with its session: looks at what may have news, and at other partitions as soon as they have.
-    /// Returns the fetch with what it has looked at.
-    pub(super) async fn read_changes(
-        mut self: Arc<Self>,
-        mut registration: Registration,
-    ) -> (Arc<Self>, Vec<Part>) {
-        let deadline = Instant::now() + self.limits.max_wait;
-        loop {
-            let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
-            // Before the look: what comes after it wakes the waiter.
-            let not_led = self.register(&registration);
-            let mut found = self.look_at(Parts::default(), &everything).await;
+    /// Checks the fetch offset and its epoch. A follower's position also counts as its
+    /// acknowledgement of the records before it.
+    fn check_position(
+        &self,
+        source: &Source<'_>,
+        interest: &Interest,
+    ) -> Result<PositionCheck, ErrorCode> {
+        match (&self.limits.follower, source) {
+            (Some(follower), Source::Leader(partition)) => {
+                let is_in_sync = partition.is_in_sync(follower.replica.broker);
+                // The broker may have been fenced while its request has waited.
+                let current = (!is_in_sync).then(|| self.context.node().image());
+                let image = current.as_ref().unwrap_or(&follower.image);
 
-            // This broker may have begun to lead them between the two steps. Their records would not wake the session, so they stay due.
-            not_led
-                .iter()
-                .for_each(|place| found.parts[*place].has_more = true);
-            if !not_led.is_empty()
-                || self.is_enough(&found)
-                || self.has_new_marks(&found, &registration)
-                || Instant::now() >= deadline
-            {
-                return (self, found.parts);
+                Ok(PositionCheck {
+                    diverging: record_follower_position(follower, partition, interest, image)?,
+                    is_follower_out_of_sync: !is_in_sync,
+                })
             }
-
-            // Records are not held while the fetch waits.
-            let until = found.wait_until(deadline);
-            drop(found);
-            let _ = tokio::time::timeout_at(until, registration.waiter.woken()).await;
-            let mut sessions = self.context.services().fetch_sessions.lock();
-            let Some(admitted) = sessions.news(&self.admitted) else {
-                continue;
-            };
-            let Some(next) = sessions.registration(&admitted) else {
-                continue;
-            };
-
-            drop(sessions);
-            registration = next;
-            let context = self.context.clone();
-            let limits = self.limits.clone();
-            self = Arc::new(Self {
-                context,
-                admitted,
-                limits,
-            });
+            (None, Source::Leader(_)) => Ok(PositionCheck {
+                diverging: check_consumer_position(source.log(), interest)?,
+                is_follower_out_of_sync: false,
+            }),
+            (_, Source::Follower(_)) => match check_consumer_position(source.log(), interest) {
+                Ok(None) => Ok(PositionCheck::default()),
+                // The leader may have what is missing here. After this error, a consumer that the
+                // leader has sent here goes back to it.
+                _ if self.limits.rack.is_some() => Err(ErrorCode::OFFSET_OUT_OF_RANGE),
+                // A consumer that takes this node for the leader would reset its position instead.
+                _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            },
         }
     }
 
-    /// Returns the places of the partitions that are not led here, and so cannot wake the session.
-    fn register(&self, registration: &Registration) -> Vec<usize> {
-        let mut not_led = Vec::new();
-        let topics = self.context.services().topics.load();
-        for (place, (key, interest)) in self.admitted.wanted.iter().enumerate() {
-            let Ok(Source::Leader(partition)) = self.find_source(&topics, key) else {
-                not_led.push(place);
-                continue;
-            };
-            // More records are no news for a follower that waits for the throttle.
-            if !(self.is_throttled(partition)
-                && interest.fetch_offset < partition.log.log_end_offset())
-            {
-                partition.watch_end(&registration.waiter, registration.of(place).0);
-            }
+    /// Returns the remote tier if only that has the offset. Only a leader reads it, and only for
+    /// consumers.
+    fn remote_log<'a>(
+        &self,
+        source: &Source<'a>,
+        from: Offset,
+    ) -> Result<Option<&'a Arc<RemoteLog>>, ErrorCode> {
+        let log = source.log();
+        if !log.is_tiered() || from >= log.log_start_offset() {
+            return Ok(None);
         }
-        not_led
+        if self.limits.follower.is_some() {
+            return Err(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE);
+        }
+
+        let Source::Leader(partition) = source else {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        };
+        let remote = partition.tier.get().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+        Ok(Some(remote))
     }
 
-    fn is_throttled(&self, partition: &Partition) -> bool {
+    pub(super) fn is_throttled(&self, partition: &Partition) -> bool {
         self.limits
             .follower
             .as_ref()
@@ -260,294 +185,126 @@ impl Fetch {
             .then(|| throttle.allowance(&follower.replica.broker))
     }
 
-    /// Whether a follower waits for marks: for a log start offset, because somebody deletes records, or for the high watermark,
-    /// because consumers read from followers.
-    fn has_new_marks(&self, found: &Parts, registration: &Registration) -> bool {
-        let serves_consumers = self
-            .context
-            .node()
-            .config
-            .replication
-            .replica_selector_class
-            .is_some();
-        found.parts.iter().enumerate().any(|(place, part)| {
-            let told = registration.of(place).1;
-            told != LastResponse::NOTHING
-                && (told.log_start_offset.0 != part.data.log_start_offset
-                    || serves_consumers && told.high_watermark.0 != part.data.high_watermark)
-        })
-    }
-
-    fn is_enough(&self, found: &Parts) -> bool {
-        found.bytes >= self.limits.min_bytes && (found.bytes > 0 || !found.is_loading())
-            || found.urgent > 0
-    }
-
-    fn watch(&self, waiter: &Arc<Waiter>, places: &[usize]) {
-        let topics = self.context.services().topics.load();
-        for &place in places {
-            match (
-                self.find_source(&topics, &self.admitted.wanted[place].0),
-                &self.limits.follower,
-            ) {
-                (Ok(Source::Leader(partition)), None) => partition.watch(waiter, place),
-                (Ok(Source::Leader(partition)), Some(_)) => partition.watch_end(waiter, place),
-                (Ok(Source::Follower(followed)), _) => followed.watch(waiter, place),
-                (Err(_), _) => {}
-            }
-        }
-    }
-
-    /// Returns the places of partitions whose marks are others than those that were found, or that are gone. Followers are
-    /// told of records that come.
-    fn changed_since(&self, found: &Parts) -> Vec<usize> {
-        let topics = self.context.services().topics.load();
-        let has_changed = |((key, interest), part): (&(PartitionKey, Interest), &Part)| {
-            self.find_source(&topics, key).map_or(true, |source| {
-                if self.limits.follower.is_some() {
-                    return source.log().log_end_offset() > interest.fetch_offset;
-                }
-                let marks = ReadBounds::of(source.log());
-                part.is_loading
-                    || marks.high_watermark.0 != part.data.high_watermark
-                    || marks.last_stable_offset.0 != part.data.last_stable_offset
-            })
-        };
-
-        let places = self.admitted.wanted.iter().zip(&found.parts).enumerate();
-        places
-            .filter(|(_, found)| has_changed(*found))
-            .map(|(place, _)| place)
-            .collect()
-    }
-
-    /// Looks at the partitions in these places, which are in order.
-    async fn look_at(self: &Arc<Self>, mut found: Parts, places: &[usize]) -> Parts {
-        for (turn, places) in places.chunks(TURN).enumerate() {
-            if turn > 0 {
-                tokio::task::yield_now().await;
-            }
-            if cached_only(|| self.read(&mut found, places)).is_some() {
-                continue;
-            }
-            let fetch = self.clone();
-            let places = places.to_vec();
-            found = on_read_thread(move || {
-                fetch.read(&mut found, &places);
-                found
-            })
-            .await;
-        }
-        found
-    }
-
-    fn read(&self, found: &mut Parts, places: &[usize]) {
-        // What was found there before must not count for the limits.
-        places.iter().for_each(|place| found.clear(*place));
-        let topics = self.context.services().topics.load();
-        for &place in places {
-            let (key, interest) = &self.admitted.wanted[place];
-            let mut part = self.read_one(&topics, key, interest, found);
-            // The records may have left the disk for the remote tier during the read.
-            if matches!(part, Err(ErrorCode::OFFSET_OUT_OF_RANGE))
-                && self.context.services().tiering.is_some()
-            {
-                part = self.read_one(&topics, key, interest, found);
-            }
-            found.put(
-                place,
-                part.unwrap_or_else(|code| failed(self.context.version(), key, code)),
-            );
-        }
-    }
-
-    fn read_one(
+    /// Applies the limits of the response, the throttle and the partition. Returns `None` if they
+    /// leave nothing to read.
+    fn limited_read(
         &self,
-        topics: &TopicTable,
-        key: &PartitionKey,
         interest: &Interest,
-        before: &Parts,
-    ) -> Result<Part, ErrorCode> {
-        let source = self.find_source(topics, key)?;
-        let is_only_replica =
-            || matches!(&source, Source::Leader(partition) if !partition.has_followers());
-        if self.context.node().is_isolated() && self.limits.follower.is_none() && !is_only_replica()
-        {
-            // The consumer would wait here for records that another leader has.
-            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        }
-
-        compare_epochs(interest.current_leader_epoch, source.leader_epoch())?;
-        let limits = &self.limits;
-        let log = source.log();
-        let (diverging, is_settled) = match (&limits.follower, &source) {
-            (Some(follower), Source::Leader(partition)) => {
-                let is_in_sync = partition.is_in_sync(follower.replica.broker);
-                // The broker may have been fenced while its request has waited.
-                let current = (!is_in_sync).then(|| self.context.node().image());
-                let image = current.as_ref().unwrap_or(&follower.image);
-                (
-                    fetched_by(follower, partition, interest, image)?,
-                    is_in_sync,
-                )
-            }
-            (_, Source::Follower(_)) => match compare(log, interest) {
-                Ok(None) => (None, true),
-                // The leader can have what is missing here. Who was sent here by the leader asks there again after this error, and
-                // who takes this node for the leader would begin anew.
-                _ if limits.rack.is_some() => return Err(ErrorCode::OFFSET_OUT_OF_RANGE),
-                _ => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            },
-            _ => (compare(log, interest)?, true),
-        };
-
-        // Read once: what is said of the marks and what is read up to them must agree while they move.
-        let ReadBounds {
-            high_watermark,
-            last_stable_offset,
-        } = ReadBounds::of(log);
-        let data = PartitionData {
-            partition_index: key.partition,
-            high_watermark: high_watermark.0,
-            last_stable_offset: last_stable_offset.0,
-            log_start_offset: log.earliest_offset().0,
-            aborted_transactions: limits.read_committed.then(Vec::new),
-            records: Some(RecordBytes::new()),
-            ..Default::default()
-        };
-
-        let mut part = Part {
-            data,
-            file: None,
-            has_more: false,
-            is_loading: false,
-            is_urgent: false,
-            allowance: None,
-        };
-
-        let from = interest.fetch_offset;
-        if let Some(diverging) = diverging {
-            part.data.diverging_epoch = diverging;
-            part.data.aborted_transactions = None;
-            part.is_urgent = true;
-            return Ok(part);
-        }
-
-        if let (Source::Leader(partition), Some(rack)) = (&source, &limits.rack)
-            && let Some(nearest) = partition.nearest(rack, from, &self.context.node().image())
-        {
-            part.data.preferred_read_replica = nearest.0;
-            part.is_urgent = true;
-            return Ok(part);
-        }
-
-        let upper_bound = match &limits.follower {
-            Some(_) => log.log_end_offset(),
-            None if limits.read_committed => last_stable_offset,
-            None => high_watermark,
-        };
-        part.has_more = from < upper_bound || !is_settled;
-        if from >= upper_bound {
-            return Ok(part);
-        }
-
-        let remote = match (&source, &limits.follower) {
-            _ if !log.is_tiered() || from >= log.log_start_offset() => None,
-            (_, Some(_)) => return Err(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE),
-            (Source::Leader(partition), None) => {
-                Some(partition.tier.get().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?)
-            }
-            (Source::Follower(_), None) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-        };
-        part.allowance = self.allowance(&source);
-
-        let bytes_left = limits.max_bytes.saturating_sub(before.bytes);
-        let bytes_left = match part.allowance {
+        upper_bound: Offset,
+        allowance: Option<Allowance>,
+        others: &Parts,
+    ) -> Option<Read> {
+        let bytes_left = self.limits.max_bytes.saturating_sub(others.bytes);
+        let bytes_left = match allowance {
             None | Some(Allowance::Unlimited) => bytes_left,
-            // With less than half of it left, most of the other partitions would be searched in vain.
-            Some(Allowance::Bytes(allowed)) if before.throttled_bytes <= allowed / 2 => {
-                bytes_left.min(allowed - before.throttled_bytes)
+            // With less than half of it left, most of the other partitions would be searched in
+            // vain.
+            Some(Allowance::Bytes(allowed)) if others.throttled_bytes <= allowed / 2 => {
+                bytes_left.min(allowed - others.throttled_bytes)
             }
-            Some(_) => return Ok(part),
+            Some(_) => return None,
         };
-
         let max_bytes = usize::try_from(interest.max_bytes)
             .unwrap_or(0)
             .min(bytes_left);
-        let min_one_batch = before.bytes == 0;
-        if max_bytes == 0 && !min_one_batch {
-            return Ok(part);
-        }
 
-        let mut read = Read {
-            from,
+        // The first batch of a response may exceed all limits, so that no consumer hangs on it
+        // (KIP-74).
+        let min_one_batch = others.bytes == 0;
+        (max_bytes > 0 || min_one_batch).then_some(Read {
+            from: interest.fetch_offset,
             max_bytes,
             upper_bound,
             min_one_batch,
-        };
-        if let Some(remote) = remote {
-            return self.read_remote(remote, key, read, part);
-        }
+        })
+    }
 
-        // Asked only where there is damage: it takes the lock that producers need.
-        let leads_alone =
-            || matches!(&source, Source::Leader(partition) if !partition.has_others_in_sync());
+    /// Adds the records of the local log to a part, and deals with damage there.
+    fn read_local(
+        &self,
+        source: &Source<'_>,
+        requested: Read,
+        part: &mut Part,
+    ) -> Result<(), ErrorCode> {
+        let log = source.log();
+        let from = requested.from;
+        let is_follower = self.limits.follower.is_some();
 
-        // Nobody has more than a leader that is the last one in sync. So followers get all that it can read.
-        if limits.follower.is_some() && log.has_gap() && leads_alone() && is_damaged(log, read) {
+        // No replica has more than a leader that is the last one in sync. So its followers skip the
+        // damage, and get all that it can read.
+        let mut read = requested;
+        if is_follower && log.has_gap() && source.leads_alone() && is_damaged(log, read) {
             read.from = log
                 .offset_after_damage(from)
                 .map_err(|error| storage_error_code(&error))?;
         }
 
-        // Compaction removes aborted records together with what the log tells about them.
+        // Compaction removes aborted records together with their index entries, so both must come
+        // from the same state of the log.
         let found = log.read_together(|| {
-            let offsets = self.read_records(log, read, &mut part)?;
-            // Not those that end in a gap before the first batch: the consumer would never see their markers.
-            limits
+            let offsets = self.read_records(log, read, part)?;
+            // Transactions that end in a gap before the first batch are left out: the consumer
+            // would never see their markers.
+            self.limits
                 .read_committed
-                .then(|| aborted(log, from.max(offsets.start), offsets.end))
+                .then(|| aborted_transactions(log, from.max(offsets.start), offsets.end))
                 .transpose()
         });
         part.data.aborted_transactions = found.map_err(|error| match error {
-            // Another replica is about to lead, and has the record. Some consumers take damage for the end.
-            storage::Error::Corrupt { .. } if limits.follower.is_none() && !leads_alone() => {
+            // Another replica is about to lead, and has the record. Some consumers take damage for
+            // the end.
+            storage::Error::Corrupt { .. } if !is_follower && !source.leads_alone() => {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             }
             error => storage_error_code(&error),
         })?;
 
-        if log.missing_from(Offset::ZERO).is_some() {
-            match &source {
-                Source::Leader(partition) if from < partition.first_offset() => {
-                    return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
-                }
-                Source::Leader(partition) if limits.follower.is_none() => {
-                    partition.check_complete()?
-                }
-                // A follower must not copy a gap that another replica can fill.
-                Source::Leader(_) if leads_alone() || log.missing_from(from).is_none() => {}
-                _ => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            }
-        }
+        self.check_missing_records(source, from)?;
 
-        // The last records may be lost. If no other replica is about to lead with them, the reader is led past their offsets.
-        if part.record_bytes() == 0
-            && (if log.has_gap() {
-                leads_alone()
+        // The last records may be lost. If no other replica is about to lead with them, the reader
+        // is led past their offsets.
+        let may_skip = || {
+            if log.has_gap() {
+                source.leads_alone()
             } else {
-                min_one_batch
-            })
-        {
+                requested.min_one_batch
+            }
+        };
+        if part.record_bytes() == 0 && may_skip() {
             let cover = log
-                .cover_gap(Read { from, ..read })
+                .cover_gap(requested)
                 .map_err(|error| storage_error_code(&error))?;
             part.data.records = Some(cover.into_iter().flat_map(|cover| cover.chunks).collect());
         }
 
-        // More lies behind the end of the segment than one read can tell.
-        part.is_urgent = part.record_bytes() > 0 && log.is_on_older_segment(from, upper_bound);
-        Ok(part)
+        // A read ends with its segment, so waiting would add nothing to it.
+        part.is_urgent =
+            part.record_bytes() > 0 && log.is_on_older_segment(from, requested.upper_bound);
+        Ok(())
+    }
+
+    /// Fails if this log lacks records that the fetcher must not skip.
+    fn check_missing_records(&self, source: &Source<'_>, from: Offset) -> Result<(), ErrorCode> {
+        let log = source.log();
+        if log.missing_from(Offset::ZERO).is_none() {
+            return Ok(());
+        }
+
+        let Source::Leader(partition) = source else {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        };
+        if from < partition.first_offset() {
+            return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+        }
+        if self.limits.follower.is_none() {
+            return partition.check_complete();
+        }
+
+        // A follower must not copy a gap that another replica can fill.
+        if !source.leads_alone() && log.missing_from(from).is_some() {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+        Ok(())
     }
 
     /// Adds the records that have come from the remote tier, and never waits for it.
@@ -559,13 +316,9 @@ impl Fetch {
         mut read: Read,
         mut part: Part,
     ) -> Result<Part, ErrorCode> {
-        if !self
-            .context
-            .services()
-            .client_memory
-            .has_room_for_records(read.max_bytes.min(tier::BLOCK_BYTES))
-        {
-            read.max_bytes = read.max_bytes.min(SHORT);
+        let memory = &self.context.services().client_memory;
+        if !memory.has_room_for_records(read.max_bytes.min(tier::BLOCK_BYTES)) {
+            read.max_bytes = read.max_bytes.min(MAX_INLINE_BYTES);
         }
 
         match remote.try_read(read) {
@@ -574,35 +327,22 @@ impl Fetch {
                 part.is_urgent = found.size > 0;
                 part.data.records = Some(found.chunks.into_iter().collect());
                 part.data.aborted_transactions =
-                    self.limits.read_committed.then(|| on_wire(aborted));
+                    self.limits.read_committed.then(|| to_wire(aborted));
             }
             Poll::Ready(Err(storage::Error::OffsetOutOfRange { .. })) => {
                 return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
             }
             // The response waits, because consumers ask again at once.
             Poll::Ready(Err(error)) => {
-                part = Part {
-                    is_urgent: false,
-                    ..failed(self.context.version(), key, storage_error_code(&error))
-                }
+                part = Part::failed(self.context.version(), key, storage_error_code(&error));
+                part.is_urgent = false;
             }
         }
         Ok(part)
     }
 
-    /// A fetch with nothing else to send gives the remote tier some time, however short its own limit is.
-    fn max_wait(&self, found: &Parts) -> Duration {
-        match &self.context.services().tiering {
-            Some(tiering) if found.bytes == 0 && found.is_loading() => self
-                .limits
-                .max_wait
-                .max(tiering.duration("remote.fetch.max.wait.ms")),
-            _ => self.limits.max_wait,
-        }
-    }
-
-    /// The replica here that answers this fetch.
-    fn find_source<'a>(
+    /// Returns the local replica that serves this partition, if the fetcher may read it.
+    pub(super) fn find_source<'a>(
         &self,
         topics: &'a TopicTable,
         key: &PartitionKey,
@@ -618,22 +358,20 @@ impl Fetch {
             TopicKey::Id(_) => ErrorCode::UNKNOWN_TOPIC_ID,
             TopicKey::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         })?;
-        topic
-            .partition(key.partition)
-            .map(Source::Leader)
-            .or_else(|code| {
-                let followed = topic
-                    .followed
-                    .get(&key.partition)
-                    .filter(|_| self.limits.from_any_replica);
-                followed
-                    .filter(|followed| followed.is_readable())
-                    .map(Source::Follower)
-                    .ok_or(code)
-            })
+        let not_led = match topic.partition(key.partition) {
+            Ok(partition) => return Ok(Source::Leader(partition)),
+            Err(code) => code,
+        };
+
+        match topic.followed.get(&key.partition) {
+            Some(followed) if self.limits.from_any_replica && followed.is_readable() => {
+                Ok(Source::Follower(followed))
+            }
+            _ => Err(not_led),
+        }
     }
 
-    /// Adds records to a part, or where they are. Returns their offsets.
+    /// Adds records to a part, as bytes or as a range of a file. Returns their offsets.
     fn read_records(
         &self,
         log: &Log,
@@ -641,7 +379,8 @@ impl Fetch {
         part: &mut Part,
     ) -> Result<Range<Offset>, storage::Error> {
         match self.try_to_read(log, read, part) {
-            // The log knows that place now: it gives what lies before, or an error if nothing does.
+            // The log now knows the damage. A second read returns the records before it, or the
+            // error if there are none.
             Err(storage::Error::Corrupt { .. }) => self.try_to_read(log, read, part),
             read => read,
         }
@@ -669,7 +408,7 @@ impl Fetch {
             ),
             RecordLocation::File(records) => {
                 let offsets = records.base_offset()..records.next_offset();
-                if records.len() <= SHORT {
+                if records.len() <= MAX_INLINE_BYTES {
                     (RecordBytes::from(records.read_all()?), offsets)
                 } else {
                     let room = RecordBytes::with_room(records.len());
@@ -691,14 +430,20 @@ pub(super) fn find_topic<'a>(topics: &'a TopicTable, key: &TopicKey) -> Option<&
 }
 
 /// A replica that can be read.
-enum Source<'a> {
+pub(super) enum Source<'a> {
     Leader(&'a Arc<Partition>),
     /// Up to the high watermark that is known here, for consumers (KIP-392).
     Follower(&'a Arc<FollowerPartition>),
 }
 
 impl<'a> Source<'a> {
-    fn log(&self) -> &'a Log {
+    /// Whether this is the leader and no other replica is in sync. It takes the lock that producers
+    /// need, so ask only where there is damage.
+    fn leads_alone(&self) -> bool {
+        matches!(self, Self::Leader(partition) if !partition.has_others_in_sync())
+    }
+
+    pub(super) fn log(&self) -> &'a Log {
         match self {
             Self::Leader(partition) => &partition.log,
             Self::Follower(followed) => &followed.log,
@@ -714,13 +459,13 @@ impl<'a> Source<'a> {
 }
 
 /// How far consumers may read.
-struct ReadBounds {
-    high_watermark: Offset,
-    last_stable_offset: Offset,
+pub(super) struct ReadBounds {
+    pub high_watermark: Offset,
+    pub last_stable_offset: Offset,
 }
 
 impl ReadBounds {
-    fn of(log: &Log) -> Self {
+    pub(super) fn of(log: &Log) -> Self {
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset().min(high_watermark);
         Self {
@@ -730,8 +475,9 @@ impl ReadBounds {
     }
 }
 
-/// Takes note of what a follower has. Returns where its log parts from this one, if it does.
-fn fetched_by(
+/// Tells the partition how far a follower has come. Returns where its log diverges from this one,
+/// if it does.
+fn record_follower_position(
     follower: &Follower,
     partition: &Partition,
     interest: &Interest,
@@ -751,10 +497,14 @@ fn fetched_by(
     }))
 }
 
-/// Whether there is anything for a consumer at its offset. Returns where its records part from this log, if they do (KIP-595).
-fn compare(log: &Log, interest: &Interest) -> Result<Option<EpochEndOffset>, ErrorCode> {
+/// Checks that a consumer's offset is in the log. Returns where its records diverge from this log,
+/// if they do (KIP-595).
+fn check_consumer_position(
+    log: &Log,
+    interest: &Interest,
+) -> Result<Option<EpochEndOffset>, ErrorCode> {
     let from = interest.fetch_offset;
-    // Before the epochs: who is that far behind must begin anew and not truncate.
+    // This comes before the epochs: a consumer below the log start offset must reset, not truncate.
     if from < log.earliest_offset() {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
@@ -778,14 +528,18 @@ fn compare(log: &Log, interest: &Interest) -> Result<Option<EpochEndOffset>, Err
     }
 }
 
-fn aborted(log: &Log, from: Offset, to: Offset) -> Result<Vec<AbortedTransaction>, storage::Error> {
+fn aborted_transactions(
+    log: &Log,
+    from: Offset,
+    to: Offset,
+) -> Result<Vec<AbortedTransaction>, storage::Error> {
     if planted::TransactionBug::AbortsNotListed.is_planted() {
         return Ok(Vec::new());
     }
-    log.aborted_transactions(from, to).map(on_wire)
+    log.aborted_transactions(from, to).map(to_wire)
 }
 
-fn on_wire(transactions: Vec<storage::AbortedTransaction>) -> Vec<AbortedTransaction> {
+fn to_wire(transactions: Vec<storage::AbortedTransaction>) -> Vec<AbortedTransaction> {
     let entry = |transaction: storage::AbortedTransaction| AbortedTransaction {
         producer_id: transaction.producer_id.0,
         first_offset: transaction.first_offset.0,
@@ -795,29 +549,4 @@ fn on_wire(transactions: Vec<storage::AbortedTransaction>) -> Vec<AbortedTransac
 
 fn is_damaged(log: &Log, read: Read) -> bool {
     matches!(log.find(read), Err(storage::Error::Corrupt { .. }))
-}
-
-fn failed(version: i16, key: &PartitionKey, code: ErrorCode) -> Part {
-    let code = match code {
-        ErrorCode::KAFKA_STORAGE_ERROR if version < STORAGE_ERROR_FROM_VERSION => {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER
-        }
-        code => code,
-    };
-    let data = PartitionData {
-        partition_index: key.partition,
-        error_code: code.0,
-        high_watermark: Offset::NONE.0,
-        aborted_transactions: None,
-        records: Some(RecordBytes::new()),
-        ..Default::default()
-    };
-    Part {
-        data,
-        file: None,
-        has_more: false,
-        is_loading: false,
-        is_urgent: true,
-        allowance: None,
-    }
 }

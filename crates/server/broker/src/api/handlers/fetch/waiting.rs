@@ -1,0 +1,261 @@
+//! Reads the partitions of a fetch, and waits for changes until there is enough or the time is
+//! over.
+//!
+//! A partition is identified by its index in `AdmittedFetch::wanted`. A waiting fetch holds no
+//! records, so that it costs little memory; it reads them again when it wakes.
+//!
+//! The connection's thread reads only what is in memory or in the page cache. Whatever needs the
+//! disk is read on a thread that may block.
+use super::{
+    Fetch,
+    parts::{Part, Parts},
+    reading::{ReadBounds, Source},
+};
+use crate::{
+    context::read_threads::on_read_thread,
+    partitions::{
+        fetch_sessions::{Interest, LastResponse, PartitionKey, Registration},
+        waiters::Waiter,
+    },
+};
+use protocol::ErrorCode;
+use std::{sync::Arc, time::Duration};
+use storage::fs::cached_only;
+use tokio::time::{Instant, timeout_at};
+
+/// Number of partitions that are read before the fetch yields to the thread's other connections.
+const PARTITIONS_PER_YIELD: usize = 64;
+
+impl Fetch {
+    /// Reads all partitions, and then those that change, until the response is ready.
+    pub(super) async fn read_when_ready(self: &Arc<Self>) -> Vec<Part> {
+        let begun = Instant::now();
+        let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
+        let mut found = self.read_partitions(Parts::default(), &everything).await;
+        let deadline = begun + self.max_wait(&found);
+        if self.is_enough(&found) || deadline == begun || everything.is_empty() {
+            return found.parts;
+        }
+
+        let waiter = Arc::new(Waiter::default());
+        self.watch(&waiter, &everything);
+
+        // What changed before the registration wakes nobody.
+        let mut changed = self.changed_since(&found);
+
+        // The partitions whose records were dropped for the wait.
+        let mut released = Vec::new();
+        loop {
+            if !changed.is_empty() {
+                changed.append(&mut released);
+                changed.sort_unstable();
+                changed.dedup();
+                found = self.read_partitions(found, &changed).await;
+                if self.is_enough(&found) {
+                    return found.parts;
+                }
+            }
+
+            released.append(&mut found.release_records());
+            changed = match timeout_at(found.wait_until(deadline), waiter.changed()).await {
+                Ok(changed) => changed,
+                Err(_) => return self.read_partitions(found, &released).await.parts,
+            };
+
+            // A registration wakes only once. Renewing it before the read misses no append.
+            self.watch(&waiter, &changed);
+        }
+    }
+
+    /// Serves the incremental fetch of a follower: reads only the partitions that its session knows
+    /// to have changed, and adds others as they change.
+    ///
+    /// Returns the parts, and a fetch whose list of partitions matches them.
+    pub(super) async fn read_changes(
+        mut self: Arc<Self>,
+        mut registration: Registration,
+    ) -> (Arc<Self>, Vec<Part>) {
+        let deadline = Instant::now() + self.limits.max_wait;
+        loop {
+            let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
+            // Registering before the read misses no append.
+            let not_led = self.register(&registration);
+            let mut found = self.read_partitions(Parts::default(), &everything).await;
+
+            // This broker may have begun to lead them between the two steps. Their records would
+            // not wake the session, so they stay due.
+            for index in &not_led {
+                found.parts[*index].has_more = true;
+            }
+
+            if !not_led.is_empty()
+                || self.is_enough(&found)
+                || self.has_offsets_to_report(&found, &registration)
+                || Instant::now() >= deadline
+            {
+                return (self, found.parts);
+            }
+
+            // Records are not held while the fetch waits.
+            let until = found.wait_until(deadline);
+            drop(found);
+            let _ = timeout_at(until, registration.waiter.woken()).await;
+
+            let mut sessions = self.context.services().fetch_sessions.lock();
+            let Some(admitted) = sessions.with_changes(&self.admitted) else {
+                continue;
+            };
+            let Some(next) = sessions.registration(&admitted) else {
+                continue;
+            };
+            drop(sessions);
+
+            registration = next;
+            self = Arc::new(Self {
+                context: self.context.clone(),
+                admitted,
+                limits: self.limits.clone(),
+            });
+        }
+    }
+
+    /// Registers a follower's session with its partitions. Returns the indexes of those that are
+    /// not led here, and so cannot wake it.
+    fn register(&self, registration: &Registration) -> Vec<usize> {
+        let mut not_led = Vec::new();
+        let topics = self.context.services().topics.load();
+        for (index, (key, interest)) in self.admitted.wanted.iter().enumerate() {
+            let Ok(Source::Leader(partition)) = self.find_source(&topics, key) else {
+                not_led.push(index);
+                continue;
+            };
+
+            // More records are of no use to a follower that waits for the throttle.
+            let waits_for_throttle = self.is_throttled(partition)
+                && interest.fetch_offset < partition.log.log_end_offset();
+            if !waits_for_throttle {
+                partition.watch_end(&registration.waiter, registration.number(index));
+            }
+        }
+        not_led
+    }
+
+    /// Whether a follower must learn of an offset at once: of the log start offset, because a
+    /// deletion of records waits for it, or of the high watermark, because consumers read from
+    /// followers.
+    fn has_offsets_to_report(&self, found: &Parts, registration: &Registration) -> bool {
+        let config = &self.context.node().config.replication;
+        let serves_consumers = config.replica_selector_class.is_some();
+
+        found.parts.iter().enumerate().any(|(index, part)| {
+            let reported = registration.last_response(index);
+            let has_new_start = reported.log_start_offset.0 != part.data.log_start_offset;
+            let has_new_watermark = reported.high_watermark.0 != part.data.high_watermark;
+            reported != LastResponse::NOTHING
+                && (has_new_start || (serves_consumers && has_new_watermark))
+        })
+    }
+
+    fn is_enough(&self, found: &Parts) -> bool {
+        // Even with `min_bytes` of 0, an empty response waits for the remote tier.
+        let awaits_remote = || found.bytes == 0 && found.is_loading();
+        found.urgent > 0 || (found.bytes >= self.limits.min_bytes && !awaits_remote())
+    }
+
+    /// A fetch with nothing else to send gives the remote tier some time, however short its own
+    /// limit is.
+    fn max_wait(&self, found: &Parts) -> Duration {
+        match &self.context.services().tiering {
+            Some(tiering) if found.bytes == 0 && found.is_loading() => self
+                .limits
+                .max_wait
+                .max(tiering.duration("remote.fetch.max.wait.ms")),
+            _ => self.limits.max_wait,
+        }
+    }
+
+    /// Registers the waiter: for the high watermark if a consumer fetches, and for the log end
+    /// offset if a follower does.
+    fn watch(&self, waiter: &Arc<Waiter>, indexes: &[usize]) {
+        let topics = self.context.services().topics.load();
+        for &index in indexes {
+            let (key, _) = &self.admitted.wanted[index];
+            match (self.find_source(&topics, key), &self.limits.follower) {
+                (Ok(Source::Leader(partition)), None) => partition.watch(waiter, index),
+                (Ok(Source::Leader(partition)), Some(_)) => partition.watch_end(waiter, index),
+                (Ok(Source::Follower(followed)), _) => followed.watch(waiter, index),
+                (Err(_), _) => {}
+            }
+        }
+    }
+
+    /// Returns the indexes of the partitions that may have more to read than was found, or are
+    /// gone.
+    fn changed_since(&self, found: &Parts) -> Vec<usize> {
+        let topics = self.context.services().topics.load();
+        let has_changed = |((key, interest), part): (&(PartitionKey, Interest), &Part)| {
+            let Ok(source) = self.find_source(&topics, key) else {
+                return true;
+            };
+            if self.limits.follower.is_some() {
+                return source.log().log_end_offset() > interest.fetch_offset;
+            }
+
+            let bounds = ReadBounds::of(source.log());
+            part.is_loading
+                || bounds.high_watermark.0 != part.data.high_watermark
+                || bounds.last_stable_offset.0 != part.data.last_stable_offset
+        };
+
+        let partitions = self.admitted.wanted.iter().zip(&found.parts).enumerate();
+        partitions
+            .filter(|(_, found)| has_changed(*found))
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// Reads these partitions without blocking the thread. The indexes must be sorted.
+    async fn read_partitions(self: &Arc<Self>, mut found: Parts, indexes: &[usize]) -> Parts {
+        for (chunk, indexes) in indexes.chunks(PARTITIONS_PER_YIELD).enumerate() {
+            if chunk > 0 {
+                tokio::task::yield_now().await;
+            }
+            if cached_only(|| self.read_chunk(&mut found, indexes)).is_some() {
+                continue;
+            }
+
+            // The page cache lacked something, so the whole chunk is read again.
+            let fetch = self.clone();
+            let indexes = indexes.to_vec();
+            found = on_read_thread(move || {
+                fetch.read_chunk(&mut found, &indexes);
+                found
+            })
+            .await;
+        }
+        found
+    }
+
+    fn read_chunk(&self, found: &mut Parts, indexes: &[usize]) {
+        // The earlier records of these partitions must not count for the limits.
+        for index in indexes {
+            found.clear(*index);
+        }
+
+        let topics = self.context.services().topics.load();
+        for &index in indexes {
+            let (key, interest) = &self.admitted.wanted[index];
+            let mut part = self.read_partition(&topics, key, interest, found);
+
+            // The records may have left the disk for the remote tier during the read.
+            if matches!(part, Err(ErrorCode::OFFSET_OUT_OF_RANGE))
+                && self.context.services().tiering.is_some()
+            {
+                part = self.read_partition(&topics, key, interest, found);
+            }
+
+            let part = part.unwrap_or_else(|code| Part::failed(self.context.version(), key, code));
+            found.put(index, part);
+        }
+    }
+}
