@@ -1,26 +1,30 @@
 //! Decides what to fetch next, from which broker, and from which offset.
 //!
-//! A partition is idle, or in the one request to its leader, or waits after an error. It has two positions. The
-//! fetched position moves when records arrive, so the next request can be sent while the program still reads them.
-//! The consumed position moves when records are returned to the program. A seek sets both, and then answers to
-//! earlier requests are ignored. Partitions that were served longest ago come first in a request, because a broker
-//! fills its response from the front.
+//! A partition is idle, or in the one request to its leader, or waits after an error. It has two
+//! positions. The fetched position moves when records arrive, so the next request can be sent while
+//! the program still reads them. The consumed position moves when records are returned to the
+//! program. A seek sets both, and then answers to earlier requests are ignored. Partitions that
+//! were served longest ago come first in a request, because a broker fills its response from the
+//! front.
 //!
-//! A leader can name a nearer follower, which is then asked for some time (KIP-392). After a change of the leader,
-//! the consumer checks that the new leader's log still has the position before it continues. The log may have been
-//! truncated and may have other records now (KIP-320).
+//! A leader can name a nearer follower, which is then asked for some time (KIP-392). After a change
+//! of the leader, the consumer checks that the new leader's log still has the position before it
+//! continues. The log may have been truncated and may have other records now (KIP-320).
 //!
-//! `session` decides how a request is written, and `reset` what happens to a position that is not in the log.
+//! This module has the assignment and the requests, and `partition` the state of one partition.
+//! `session` decides how a request is written, and `reset` what happens to a position that is not
+//! in the log.
+mod partition;
+
 use super::{
     aborted::AbortedTransactions,
-    old_messages::OldMessages,
     position::{EpochEnd, Position},
 };
 use crate::{Backoff, Error, Metadata, TopicPartition};
 use base::{CollectOrdered, NodeId, TopicId};
 use bytes::Bytes;
+use partition::{Action, Partition, RequestKind};
 use protocol::ErrorCode;
-use records::{BatchHeader, LOG_OVERHEAD};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -31,54 +35,14 @@ use std::{
 pub(super) struct Fetcher {
     backoff: Backoff,
     /// How long a nearby follower is asked before the leader is asked again.
-    detour: Duration,
+    preferred_replica_lifetime: Duration,
     partitions: BTreeMap<TopicPartition, Partition>,
     /// Brokers with a request in progress.
     busy: BTreeSet<NodeId>,
+    /// Counts the responses about partitions, to order the partitions by when they were served.
     served: u64,
-    numbers: u64,
-}
-
-#[derive(Debug)]
-struct Partition {
-    /// Identifies this assignment and position. Results for another number are ignored.
-    number: u64,
-    /// `None` until a position is known.
-    fetched: Option<Position>,
-    consumed: Option<Position>,
-    /// The first offset not to read. `None` reads on for ever.
-    stop_at: Option<i64>,
-    is_paused: bool,
-    /// Whether the partition is about to go, so that none of its records are returned any more.
-    is_withheld: bool,
-    /// Whether an error has stopped it. A seek continues it.
-    is_halted: bool,
-    under_way: Option<RequestKind>,
-    /// The id of the topic when the position was first used.
-    topic_id: Option<TopicId>,
-    /// The leader epoch in which the position was last found in the log.
-    checked_under: Option<i32>,
-    /// Since when the known leader has been older than the records that were read.
-    older_since: Option<Instant>,
-    /// A follower to ask and not the leader, and until when.
-    preferred: Option<(NodeId, Instant)>,
-    blocked_until: Option<Instant>,
-    /// Whether the nearby follower refused. Then there is no hurry to learn the leader, because it may name the same
-    /// follower again.
-    was_refused_nearby: bool,
-    failures: u32,
-    /// Grows with each response that has records. The partition with the smallest value was served longest ago.
-    served: u64,
-    ends: Option<Ends>,
-}
-
-/// A request about a partition that is in progress.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RequestKind {
-    /// For records, to this broker.
-    Records(NodeId),
-    /// Whether the position is still in the log.
-    Position,
+    /// The last number that was given to an assignment or a seek.
+    last_number: u64,
 }
 
 /// The ends of a partition, according to the last response.
@@ -141,10 +105,11 @@ pub(super) enum Event {
         number: u64,
         offset: i64,
     },
-    /// Records that were fetched but not returned may no longer be in the log. They are fetched again.
+    /// Records that were fetched but not returned may no longer be in the log. They are fetched
+    /// again.
     Rewound(TopicPartition),
-    /// The log was truncated before records that were already returned. Up to `divergent`, it still has the same
-    /// records.
+    /// The log was truncated before records that were already returned. Up to `divergent`, it still
+    /// has the same records.
     Truncated {
         at: TopicPartition,
         number: u64,
@@ -172,65 +137,51 @@ pub(super) struct Chunk {
 }
 
 impl Fetcher {
-    /// `detour` is how long a nearby follower is asked before the leader is asked again.
-    pub(super) fn new(backoff: Backoff, detour: Duration) -> Self {
+    /// `preferred_replica_lifetime` is how long a nearby follower is asked before the leader is
+    /// asked again.
+    pub(super) fn new(backoff: Backoff, preferred_replica_lifetime: Duration) -> Self {
         Self {
             backoff,
-            detour,
+            preferred_replica_lifetime,
             partitions: BTreeMap::new(),
             busy: BTreeSet::new(),
             served: 0,
-            numbers: 0,
+            last_number: 0,
         }
     }
 
-    /// Adds a partition, or replaces its earlier assignment. Without a position, it waits for [`Fetcher::seek`].
+    /// Adds a partition, or replaces its earlier assignment. Without a position, it waits for
+    /// [`Fetcher::seek`].
     pub(super) fn assign(
         &mut self,
         at: TopicPartition,
         position: Option<Position>,
         stop_at: Option<i64>,
     ) {
-        let partition = Partition {
-            number: self.take_number(),
-            fetched: position,
-            consumed: position,
-            stop_at,
-            is_paused: false,
-            is_withheld: false,
-            is_halted: false,
-            under_way: None,
-            topic_id: None,
-            checked_under: None,
-            older_since: None,
-            preferred: None,
-            blocked_until: None,
-            was_refused_nearby: false,
-            failures: 0,
-            served: self.served,
-            ends: None,
-        };
+        let partition = Partition::new(self.next_number(), position, stop_at, self.served);
         self.partitions.insert(at, partition);
     }
 
     /// Moves a partition to another position. Returns `false` if it is not assigned.
     pub(super) fn seek(&mut self, at: &TopicPartition, position: Position) -> bool {
-        let number = self.take_number();
-        let state = self.partitions.get_mut(at);
-        state
-            .map(|state| state.move_to(number, Some(position)))
-            .is_some()
+        let number = self.next_number();
+        let Some(state) = self.partitions.get_mut(at) else {
+            return false;
+        };
+        state.move_to(number, Some(position));
+        true
     }
 
-    /// Removes the position of a partition, until [`Fetcher::seek`]. The consumed position stays, with the id of its
-    /// topic: it must not be committed for another topic of that name.
-    pub(super) fn unplace(&mut self, at: &TopicPartition) {
-        let number = self.take_number();
+    /// Removes the position of a partition, until [`Fetcher::seek`]. The consumed position stays,
+    /// with the id of its topic: it must not be committed for another topic of that name.
+    pub(super) fn clear_position(&mut self, at: &TopicPartition) {
+        let number = self.next_number();
         if let Some(state) = self.partitions.get_mut(at) {
             let consumed = state.consumed;
             let topic_id = state.topic_id;
             state.move_to(number, None);
-            (state.consumed, state.topic_id) = (consumed, topic_id);
+            state.consumed = consumed;
+            state.topic_id = topic_id;
         }
     }
 
@@ -245,12 +196,10 @@ impl Fetcher {
     }
 
     /// Continues at another position of the same log, so that it need not be checked.
-    pub(super) fn go_on_from(&mut self, at: &TopicPartition, position: Position) {
-        let number = self.take_number();
+    pub(super) fn skip_to(&mut self, at: &TopicPartition, position: Position) {
+        let number = self.next_number();
         if let Some(state) = self.partitions.get_mut(at) {
-            (state.number, state.is_halted) = (number, false);
-            (state.fetched, state.consumed) = (Some(position), Some(position));
-            (state.under_way, state.blocked_until) = (None, None);
+            state.skip_to(number, Some(position));
         }
     }
 
@@ -262,16 +211,17 @@ impl Fetcher {
     pub(super) fn halt(&mut self, at: &TopicPartition) {
         if let Some(partition) = self.partitions.get_mut(at) {
             partition.is_halted = true;
-            partition.under_way = None;
+            partition.in_flight = None;
         }
     }
 
     /// Returns `false` if the partition is not assigned.
     pub(super) fn set_paused(&mut self, at: &TopicPartition, is_paused: bool) -> bool {
-        let partition = self.partitions.get_mut(at);
-        partition
-            .map(|partition| partition.is_paused = is_paused)
-            .is_some()
+        let Some(partition) = self.partitions.get_mut(at) else {
+            return false;
+        };
+        partition.is_paused = is_paused;
+        true
     }
 
     /// Returns no more records of a partition, even if it is not paused.
@@ -370,13 +320,13 @@ impl Fetcher {
             .topics
             .get(&at.topic)
             .and_then(|topic| topic.partition(at.partition));
-        let checked_under = self
+        let validated_epoch = self
             .partitions
             .get(at)
-            .and_then(|partition| partition.checked_under);
-        let is_under =
-            checked_under.is_some() && checked_under == leader.map(|leader| leader.leader_epoch);
-        is_under && !self.is_of_former_topic(at, metadata)
+            .and_then(|partition| partition.validated_epoch);
+        let is_validated = validated_epoch.is_some()
+            && validated_epoch == leader.map(|leader| leader.leader_epoch);
+        is_validated && !self.is_of_former_topic(at, metadata)
     }
 
     /// Whether a partition belongs to a deleted topic whose name another one has now.
@@ -433,7 +383,7 @@ impl Fetcher {
     /// Whether each partition is in a fetch, or needs none.
     pub(super) fn is_all_requested(&self) -> bool {
         self.partitions.values().all(|state| {
-            matches!(state.under_way, Some(RequestKind::Records(_)))
+            matches!(state.in_flight, Some(RequestKind::Records(_)))
                 || state.is_held_back()
                 || state.is_finished()
         })
@@ -443,107 +393,49 @@ impl Fetcher {
     pub(super) fn plan(&mut self, now: Instant, metadata: &Metadata) -> Plan {
         let mut plan = Plan::default();
         let mut by_node: BTreeMap<NodeId, Vec<(u64, Target)>> = BTreeMap::new();
+
         for (at, state) in &mut self.partitions {
-            let Some(position) = state.fetched.filter(|_| state.is_wanted()) else {
-                continue;
-            };
-            if state.under_way.is_some() || state.blocked_until.is_some_and(|t| t > now) {
-                continue;
-            }
-
-            let topic = metadata.topics.get(&at.topic);
-            let known = topic.and_then(|topic| Some((topic.id, topic.partition(at.partition)?)));
-            let known = known
-                .and_then(|(id, partition)| Some((id, partition.leader?, partition.leader_epoch)));
-            let Some((topic_id, leader, leader_epoch)) = known else {
-                plan.is_stale = true;
-                continue;
-            };
-
-            // A broker without topic ids cannot tell that the topic is another one.
-            let named = if topic_id.is_none() {
-                state.topic_id
-            } else {
-                Some(topic_id)
-            };
-
-            if state.topic_id.is_some() && state.topic_id != named {
-                // First return what was fetched of the old topic.
-                if state.is_consumed() {
-                    let number = state.number;
-                    let offset = position.offset;
-                    plan.lost.push(Event::Truncated {
-                        at: at.clone(),
-                        number,
-                        offset,
-                        divergent: None,
-                    });
+            match state.next_action(now, at, metadata, self.backoff) {
+                Action::Wait => {}
+                Action::RefreshMetadata => plan.is_stale = true,
+                Action::ReportLostPosition { offset } => plan.lost.push(Event::Truncated {
+                    at: at.clone(),
+                    number: state.number,
+                    offset,
+                    divergent: None,
+                }),
+                Action::Validate { leader, request } => {
+                    state.in_flight = Some(RequestKind::Position);
+                    plan.epoch_requests.entry(leader).or_default().push(request);
                 }
-                continue;
-            }
-
-            state.topic_id = named;
-            match state.pending_check(now, leader_epoch) {
-                PositionCheck::None => state.checked_under = Some(leader_epoch),
-                PositionCheck::Leader => {
-                    plan.is_stale = true;
-                    state.block(now, self.backoff);
-                    continue;
-                }
-                PositionCheck::Position { epoch } => {
-                    state.under_way = Some(RequestKind::Position);
-                    let number = state.number;
-                    let offset = position.offset;
-                    let request = EpochRequest {
+                // A broker gets one fetch at a time.
+                Action::Fetch { node, .. } if self.busy.contains(&node) => {}
+                Action::Fetch {
+                    node,
+                    topic_id,
+                    offset,
+                    leader_epoch,
+                } => {
+                    state.in_flight = Some(RequestKind::Records(node));
+                    let target = Target {
                         at: at.clone(),
-                        number,
+                        topic_id,
                         offset,
-                        epoch,
                         leader_epoch,
                     };
-                    plan.epoch_requests.entry(leader).or_default().push(request);
-                    continue;
+                    by_node
+                        .entry(node)
+                        .or_default()
+                        .push((state.served, target));
                 }
             }
-
-            state.preferred.take_if(|(_, until)| *until <= now);
-            if state
-                .preferred
-                .take_if(|(node, _)| !metadata.brokers.contains_key(node))
-                .is_some()
-            {
-                // The follower may have left, or may not be known yet. If the leader were asked at once, it would
-                // name it again.
-                plan.is_stale = true;
-                state.block(now, self.backoff);
-                continue;
-            }
-
-            let node = state.preferred.map_or(leader, |(node, _)| node);
-            if self.busy.contains(&node) {
-                continue;
-            }
-
-            state.under_way = Some(RequestKind::Records(node));
-            let target = Target {
-                at: at.clone(),
-                topic_id,
-                offset: position.offset,
-                leader_epoch,
-            };
-            by_node
-                .entry(node)
-                .or_default()
-                .push((state.served, target));
         }
 
         for (node, mut targets) in by_node {
             self.busy.insert(node);
             targets.sort_by_key(|(served, _)| *served);
-            plan.requests.push((
-                node,
-                targets.into_iter().map(|(_, target)| target).collect(),
-            ));
+            let targets = targets.into_iter().map(|(_, target)| target).collect();
+            plan.requests.push((node, targets));
         }
         plan
     }
@@ -553,10 +445,10 @@ impl Fetcher {
         let waiting = self
             .partitions
             .values()
-            .filter(|state| state.is_wanted() && state.under_way.is_none());
+            .filter(|state| state.is_wanted() && state.in_flight.is_none());
         // A partition whose time has come, but which was not planned, waits for something else.
         waiting
-            .filter_map(|state| state.blocked_until.filter(|until| *until > now))
+            .filter_map(|state| state.retry_at.filter(|until| *until > now))
             .min()
     }
 
@@ -572,15 +464,16 @@ impl Fetcher {
         for target in targets {
             let state = self.partitions.get_mut(&target.at);
             if let Some(state) =
-                state.filter(|state| state.under_way == Some(RequestKind::Records(node)))
+                state.filter(|state| state.in_flight == Some(RequestKind::Records(node)))
             {
                 state.preferred = None;
-                state.block(now, self.backoff);
+                state.back_off(now, self.backoff);
             }
         }
-        vec![failure(error.clone()).unwrap_or(Event::StaleMetadata)]
+        vec![event_for_error(error.clone()).unwrap_or(Event::StaleMetadata)]
     }
 
+    /// Applies a broker's response to the fetch of `targets`.
     pub(super) fn on_response(
         &mut self,
         now: Instant,
@@ -598,17 +491,25 @@ impl Fetcher {
                 // This is true for the partition even if the response is not used.
                 state.ends = Some(response.ends);
             }
-            // Otherwise the response is no longer wanted.
-            if state.under_way == Some(RequestKind::Records(node)) {
+
+            // After a seek or a new assignment, the response is no longer wanted.
+            if state.in_flight == Some(RequestKind::Records(node)) {
                 self.served += 1;
-                events.extend(state.take(now, self.backoff, self.detour, self.served, response));
+                events.extend(state.on_response(
+                    now,
+                    self.backoff,
+                    self.preferred_replica_lifetime,
+                    self.served,
+                    response,
+                ));
             }
         }
 
+        // An incremental response leaves out unchanged partitions, whose fetch has ended too.
         for target in targets {
             if let Some(state) = self.partitions.get_mut(&target.at) {
                 state
-                    .under_way
+                    .in_flight
                     .take_if(|requested| *requested == RequestKind::Records(node));
             }
         }
@@ -622,37 +523,41 @@ impl Fetcher {
         request: &EpochRequest,
         response: Result<EpochEnd, Error>,
     ) -> Option<Event> {
-        let rewound = self.take_number();
+        let new_number = self.next_number();
         let state = self.partitions.get_mut(&request.at)?;
-        if state.number != request.number || state.under_way != Some(RequestKind::Position) {
+        if state.number != request.number || state.in_flight != Some(RequestKind::Position) {
             return None;
         }
 
-        state.under_way = None;
+        state.in_flight = None;
         let end = match response {
             Ok(end) => end,
-            // The broker is too old to answer. Trust its log, as clients did before there were leader epochs.
+            // The broker is too old to answer. Trust its log, as clients did before there were
+            // leader epochs.
             Err(Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. }) => {
-                state.checked_under = Some(request.leader_epoch);
+                state.validated_epoch = Some(request.leader_epoch);
                 return None;
             }
             Err(error) => {
-                state.block(now, self.backoff);
-                return failure(error);
+                state.back_off(now, self.backoff);
+                return event_for_error(error);
             }
         };
+
         state.failures = 0;
         if end.reaches(request.offset) {
-            state.checked_under = Some(request.leader_epoch);
+            state.validated_epoch = Some(request.leader_epoch);
             return None;
         }
 
+        // The log ends before the fetched position. If the program has not seen all of these
+        // records, the consumed position may still be valid.
         let at = request.at.clone();
         if let Some(consumed) = state
             .consumed
             .filter(|consumed| consumed.offset < request.offset)
         {
-            state.move_to(rewound, Some(consumed));
+            state.move_to(new_number, Some(consumed));
             return Some(Event::Rewound(at));
         }
 
@@ -664,196 +569,28 @@ impl Fetcher {
         })
     }
 
-    /// Records new metadata about the leaders of these partitions. If a leader had refused, they can be asked for
-    /// again at once.
+    /// Records new metadata about the leaders of these partitions. If a leader had refused, they
+    /// can be asked for again at once.
     pub(super) fn unblock<'a>(&mut self, partitions: impl IntoIterator<Item = &'a TopicPartition>) {
         for at in partitions {
             if let Some(state) = self
                 .partitions
                 .get_mut(at)
-                .filter(|state| !state.was_refused_nearby)
+                .filter(|state| !state.was_refused_by_follower)
             {
-                state.blocked_until = None;
+                state.retry_at = None;
             }
         }
     }
 
-    fn take_number(&mut self) -> u64 {
-        self.numbers += 1;
-        self.numbers
-    }
-}
-
-/// Something to check before the next fetch.
-enum PositionCheck {
-    None,
-    /// The records that were read come from a newer leader than the known one.
-    Leader,
-    /// The leader has changed since the position was last found in the log. `Position` has the epoch of the batch
-    /// before it.
-    Position {
-        epoch: i32,
-    },
-}
-
-impl Partition {
-    fn is_finished(&self) -> bool {
-        let is_at_end = || {
-            self.fetched
-                .zip(self.stop_at)
-                .is_some_and(|(position, end)| position.offset >= end)
-        };
-        self.is_halted || is_at_end()
-    }
-
-    /// Whether more of the partition is to be fetched.
-    fn is_wanted(&self) -> bool {
-        self.fetched.is_some() && !self.is_held_back() && !self.is_finished()
-    }
-
-    fn is_held_back(&self) -> bool {
-        self.is_paused || self.is_withheld
-    }
-
-    fn move_to(&mut self, number: u64, position: Option<Position>) {
-        self.number = number;
-        self.fetched = position;
-        self.consumed = position;
-        self.is_halted = false;
-        self.under_way = None;
-        self.topic_id = None;
-        self.checked_under = None;
-        self.older_since = None;
-        self.blocked_until = None;
-        self.failures = 0;
-    }
-
-    /// Whether everything that was fetched was also returned.
-    fn is_consumed(&self) -> bool {
-        self.consumed
-            .zip(self.fetched)
-            .is_some_and(|(consumed, fetched)| consumed.offset >= fetched.offset)
-    }
-
-    fn pending_check(&mut self, now: Instant, leader_epoch: i32) -> PositionCheck {
-        /// Metadata is never out of date for this long. After that, the leader must belong to another topic of the
-        /// same name. Before that, it would not find the newer epoch in its log, which looks like a log that was
-        /// truncated completely.
-        const BEHIND: Duration = Duration::from_secs(10);
-        let Some(epoch) = self.fetched.and_then(|position| position.leader_epoch) else {
-            return PositionCheck::None;
-        };
-        if leader_epoch < 0 || self.checked_under == Some(leader_epoch) {
-            return PositionCheck::None;
-        }
-
-        if leader_epoch >= epoch {
-            self.older_since = None;
-            return PositionCheck::Position { epoch };
-        }
-
-        let since = *self.older_since.get_or_insert(now);
-        if now.duration_since(since) < BEHIND {
-            PositionCheck::Leader
-        } else {
-            PositionCheck::Position { epoch }
-        }
-    }
-
-    fn take(
-        &mut self,
-        now: Instant,
-        backoff: Backoff,
-        detour: Duration,
-        served: u64,
-        response: PartitionResponse,
-    ) -> Option<Event> {
-        let at = response.at;
-        let requested = self.under_way.take();
-        let from = self.fetched?.offset;
-        match response.code {
-            ErrorCode::NONE if response.records.is_empty() && response.preferred.is_some() => {
-                let node = response.preferred?;
-                let is_news =
-                    self.preferred.is_none() && requested != Some(RequestKind::Records(node));
-                // A follower knows no nearer replica, and none is nearer than itself.
-                self.preferred = is_news.then_some((node, now + detour));
-                if !is_news {
-                    self.block(now, backoff);
-                }
-                None
-            }
-            ErrorCode::NONE => {
-                let Some(next) = end_of(&response.records).filter(|next| next.offset > from) else {
-                    if response.records.is_empty() {
-                        self.failures = 0;
-                        return None;
-                    }
-                    self.block(now, backoff);
-                    let reason = "the response has no complete batch".to_owned();
-                    let error = Error::Records {
-                        partition: at.to_string(),
-                        offset: from,
-                        reason,
-                    };
-                    // First return what was fetched before.
-                    return self.is_consumed().then_some(Event::Unreadable(at, error));
-                };
-
-                self.failures = 0;
-                self.fetched = Some(next);
-                self.served = served;
-                let until = self.stop_at;
-                let high_watermark = response.ends.high_watermark;
-                let aborted = response.aborted;
-                let records = response.records;
-                Some(Event::Records(Chunk {
-                    at,
-                    from,
-                    until,
-                    high_watermark,
-                    aborted,
-                    records,
-                }))
-            }
-            ErrorCode::OFFSET_OUT_OF_RANGE => {
-                self.block(now, backoff);
-                // A follower may be behind, or may have a shorter log.
-                let is_of_leader = self.preferred.take().is_none();
-                // Earlier records may not be returned yet, so it can be too early to change the position.
-                let number = self.number;
-                (is_of_leader && self.is_consumed()).then_some(Event::OutOfRange {
-                    at,
-                    number,
-                    offset: from,
-                })
-            }
-            code => {
-                self.block(now, backoff);
-                self.was_refused_nearby = self.preferred.take().is_some();
-                if [
-                    ErrorCode::FENCED_LEADER_EPOCH,
-                    ErrorCode::UNKNOWN_LEADER_EPOCH,
-                ]
-                .contains(&code)
-                {
-                    self.checked_under = None;
-                }
-                failure(Error::refused(at.to_string(), code.0, None))
-            }
-        }
-    }
-
-    fn block(&mut self, now: Instant, backoff: Backoff) {
-        self.under_way = None;
-        self.was_refused_nearby = false;
-        self.failures += 1;
-        self.blocked_until = Some(now + backoff.wait(self.failures, 0.5));
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
     }
 }
 
 /// Returns what to do after an error, apart from trying again later.
-fn failure(error: Error) -> Option<Event> {
+fn event_for_error(error: Error) -> Option<Event> {
     match error.code() {
         // The broker's copy is damaged, which does not pass by itself.
         Some(ErrorCode::CORRUPT_MESSAGE) => return Some(Event::Failed(error)),
@@ -868,32 +605,6 @@ fn failure(error: Error) -> Option<Event> {
         true if error.needs_metadata() => Some(Event::StaleMetadata),
         true => None,
         false => Some(Event::Failed(error)),
-    }
-}
-
-/// Returns the position after the last complete batch, only from headers. Old messages count too. `None` if there is
-/// none.
-fn end_of(records: &[u8]) -> Option<Position> {
-    let mut rest = records;
-    let mut end = None;
-    loop {
-        let (size, behind) = if let Ok(header) = BatchHeader::read(rest) {
-            (header.size_in_bytes(), Position::after(&header))
-        } else if let Some(old) = OldMessages::at_front_of(rest).filter(|old| old.size > 0) {
-            (old.size, old.next_offset.into())
-        } else {
-            return end;
-        };
-        debug_assert!(
-            size > LOG_OVERHEAD,
-            "a batch is longer than its length field"
-        );
-        if rest.len() < size {
-            return end;
-        }
-
-        end = Some(behind);
-        rest = &rest[size..];
     }
 }
 

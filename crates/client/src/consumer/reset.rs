@@ -9,8 +9,8 @@ use crate::{Admin, Error, TopicPartition, future::boxed};
 use std::time::SystemTime;
 
 impl State {
-    /// Looks up the starts of these partitions in the background. Partitions that were moved meanwhile stay where
-    /// they are.
+    /// Looks up the starts of these partitions in the background. Partitions that were moved
+    /// meanwhile stay where they are.
     pub(super) fn begin(&mut self, partitions: Vec<(TopicPartition, Start)>) {
         self.begin_after(0, partitions);
     }
@@ -108,8 +108,8 @@ impl State {
         }
     }
 
-    /// Handles a truncated log. Continues where the log and the records that were read begin to differ, if that is
-    /// known.
+    /// Handles a truncated log. Continues where the log and the records that were read begin to
+    /// differ, if that is known.
     pub(super) fn truncated(
         &mut self,
         at: &TopicPartition,
@@ -146,7 +146,7 @@ impl State {
     /// Moves a partition as `auto.offset.reset` says, which is not `none`.
     fn reset(&mut self, at: &TopicPartition) {
         if let Some(start) = self.config.on_out_of_range.start(SystemTime::now()) {
-            self.fetcher.unplace(at);
+            self.fetcher.clear_position(at);
             self.begin(vec![(at.clone(), start)]);
         }
     }

@@ -1,7 +1,7 @@
 //! The state of a consumer, with everything that is in progress.
 //!
-//! Calls of the program can be dropped at any time, but this stays. Nothing here waits. Requests run as jobs, and
-//! each call takes over the results that have arrived.
+//! Calls of the program can be dropped at any time, but this stays. Nothing here waits. Requests
+//! run as jobs, and each call takes over the results that have arrived.
 use super::{
     Config,
     batch::{FetchedBatch, behind, open},
@@ -55,10 +55,11 @@ pub(super) struct State {
     paused_at: Option<Instant>,
 }
 
-/// A fetch that waits for records holds up the next one of a partition that is resumed meanwhile. So it waits only this long
-/// while a paused partition has a backlog.
+/// A fetch that waits for records holds up the next one of a partition that is resumed meanwhile.
+/// So it waits only this long while a paused partition has a backlog.
 const SHORT_WAIT: Duration = Duration::from_millis(10);
-/// That ends this long after the last pause. The program then no longer pauses partitions just to regulate its intake.
+/// That ends this long after the last pause. The program then no longer pauses partitions just to
+/// regulate its intake.
 const SHORT_WAITS_END_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -80,8 +81,8 @@ pub(super) enum JobResult {
         offset: i64,
         result: Result<(i64, i64), Error>,
     },
-    /// The starts of partitions, with the number of each partition at the time of the request, and the number of
-    /// earlier failures.
+    /// The starts of partitions, with the number of each partition at the time of the request, and
+    /// the number of earlier failures.
     Starts {
         failures: u32,
         found: Vec<(TopicPartition, Start, u64, Result<Span, Error>)>,
@@ -131,8 +132,8 @@ impl State {
         }
     }
 
-    /// Adds a partition, or replaces its earlier assignment. Without a position, it waits for [`State::seek`] or
-    /// [`State::begin`].
+    /// Adds a partition, or replaces its earlier assignment. Without a position, it waits for
+    /// [`State::seek`] or [`State::begin`].
     pub(super) fn place(
         &mut self,
         at: TopicPartition,
@@ -282,7 +283,7 @@ impl State {
         match self.unreadable.add(at, position.offset, error, behind) {
             Verdict::FetchAgain => {
                 tracing::warn!(partition = %at, error = warned, "cannot read a batch; fetching it again");
-                self.fetcher.go_on_from(at, position);
+                self.fetcher.skip_to(at, position);
             }
             Verdict::Stop => self.fetcher.halt(at),
         }
@@ -309,12 +310,13 @@ impl State {
         let ways_on = self.unreadable.ways_on();
         for (at, position) in &ways_on {
             self.forget(at);
-            self.fetcher.go_on_from(at, *position);
+            self.fetcher.skip_to(at, *position);
         }
         !ways_on.is_empty()
     }
 
-    /// Takes over results, and sends the requests that are possible now. Returns the present time. Never waits.
+    /// Takes over results, and sends the requests that are possible now. Returns the present time.
+    /// Never waits.
     pub(super) fn work(&mut self) -> Instant {
         let now = Instant::now();
         while let Some(done) = self.jobs.try_join_next() {
@@ -357,7 +359,8 @@ impl State {
             || self.group.as_ref().is_some_and(Group::has_news)
     }
 
-    /// Returns when something must be done even if nothing else happens. [`Group::wake_at`] does so for commits.
+    /// Returns when something must be done even if nothing else happens. [`Group::wake_at`] does so
+    /// for commits.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let refresh_at = if self.refreshing {
             None

@@ -1,4 +1,4 @@
-use super::*;
+use super::{partition::end_of, *};
 use crate::{Address, Broker, Partition, Topic};
 use base::{LeaderEpoch, Offset, TopicId};
 use records::{BatchBuilder, Compression, NewRecord};
@@ -548,8 +548,8 @@ fn a_nearer_replica_must_be_another_broker_and_be_there() {
     play.sends(300, &["1: 0@0"]);
 }
 
-/// A partition whose records up to offset 10, of epoch 2, were fetched under leader 1 in epoch 3, and consumed up to
-/// `consumed`. Leader 2 of epoch 5 follows.
+/// A partition whose records up to offset 10, of epoch 2, were fetched under leader 1 in epoch 3,
+/// and consumed up to `consumed`. Leader 2 of epoch 5 follows.
 fn after_an_election(consumed: i64) -> Play {
     let mut play = Play::new(&[1], None);
     play.sends(0, &["1: 0@0"]);
@@ -722,7 +722,7 @@ fn an_older_leader_is_believed_only_after_a_while() {
 #[test]
 fn what_is_unplaced_is_still_known_as_consumed() {
     let mut play = after_an_election(10);
-    play.fetcher.unplace(&at(0));
+    play.fetcher.clear_position(&at(0));
     play.sends(0, &[]);
     assert_eq!(
         play.fetcher
@@ -775,7 +775,7 @@ fn a_position_in_a_topic_that_was_made_again_is_lost() {
     assert!(lost(&mut play).is_empty());
     play.fetcher.consume(&at(0), 10.into());
     assert_eq!(lost(&mut play), ["t-0: cut below 10"]);
-    play.fetcher.unplace(&at(0));
+    play.fetcher.clear_position(&at(0));
     assert!(
         play.fetcher.is_of_former_topic(&at(0), &play.metadata),
         "it would be committed"
