@@ -1,13 +1,13 @@
 //! Flat combining: of the threads that want the same thing done, one does it for all who wait.
 //!
-//! Whoever comes while nobody works begins at once. Whoever comes while somebody does leaves its job and sleeps until it
-//! is done. The worker takes all jobs that have gathered, again and again, and after some rounds hands over to one
-//! of those who wait, so that no thread works for others for long.
+//! A thread that finds no worker becomes the worker. Any other thread queues its job and sleeps
+//! until that is done. The worker takes all queued jobs, round after round. After some rounds it
+//! hands over to a waiting thread, so that no thread works for others for long.
 use parking_lot::{Condvar, Mutex};
 use std::{mem, sync::Arc};
 
 /// Rounds for others before another thread takes over.
-const ROUNDS: usize = 16;
+const MAX_ROUNDS: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Combiner<J, R> {
@@ -48,51 +48,37 @@ impl<J, R> Default for Combiner<J, R> {
 }
 
 impl<J, R> Combiner<J, R> {
-    /// Has `work` done for `job`, by this thread or another. `work` gives as many results as it gets jobs, in order.
+    /// Has `work` done for `job`, by this thread or another. `work` gives as many results as it
+    /// gets jobs, in order.
     pub(crate) fn run(&self, job: J, mut work: impl FnMut(Vec<J>) -> Vec<R>) -> R {
-        let mut own = None;
-        let ticket = {
-            let mut queue = self.queue.lock();
-            if queue.busy {
-                let state = Mutex::new(State::Waiting);
-                let ticket = Arc::new(Ticket {
-                    state,
-                    changed: Condvar::new(),
-                });
-                queue.waiting.push((job, Arc::clone(&ticket)));
-                Some(ticket)
-            } else {
-                queue.busy = true;
-                own = Some(job);
-                None
-            }
-        };
+        let mut queue = self.queue.lock();
+        if !queue.busy {
+            queue.busy = true;
+            drop(queue);
 
-        match (ticket, own) {
-            (None, Some(job)) => {
-                let mut shift = Shift {
-                    combiner: self,
-                    tickets: Vec::new(),
-                };
-                let result = work(vec![job]).pop().expect("one job has one result");
-                shift.serve(&mut work);
-                result
-            }
-            (Some(ticket), _) => match ticket.wait() {
-                Some(result) => result,
-                None => {
-                    let mut shift = Shift {
-                        combiner: self,
-                        tickets: Vec::new(),
-                    };
-                    shift.serve(&mut work);
-                    ticket
-                        .take()
-                        .expect("the first round had this thread's job")
-                }
-            },
-            (None, None) => unreachable!("a job is kept or queued"),
+            let mut worker = Worker::new(self);
+            let result = work(vec![job]).pop().expect("one job has one result");
+            worker.serve(&mut work);
+            return result;
         }
+
+        let ticket = Arc::new(Ticket {
+            state: Mutex::new(State::Waiting),
+            changed: Condvar::new(),
+        });
+        queue.waiting.push((job, Arc::clone(&ticket)));
+        drop(queue);
+
+        if let Some(result) = ticket.wait() {
+            return result;
+        }
+
+        // The worker has handed over to this thread, whose job is still in the queue.
+        let mut worker = Worker::new(self);
+        worker.serve(&mut work);
+        ticket
+            .take()
+            .expect("the first round had this thread's job")
     }
 }
 
@@ -123,20 +109,29 @@ impl<R> Ticket<R> {
     }
 }
 
-/// The time in which a thread works for all. Ends by handing over or by leaving nobody at work.
-struct Shift<'a, J, R> {
+/// The role of the worker. Dropping it, also in a panic, passes the role to a waiting thread or
+/// frees it.
+struct Worker<'a, J, R> {
     combiner: &'a Combiner<J, R>,
     /// Whose jobs are being worked on.
     tickets: Vec<Arc<Ticket<R>>>,
 }
 
-impl<J, R> Shift<'_, J, R> {
+impl<'a, J, R> Worker<'a, J, R> {
+    fn new(combiner: &'a Combiner<J, R>) -> Self {
+        Self {
+            combiner,
+            tickets: Vec::new(),
+        }
+    }
+
     fn serve(&mut self, work: &mut impl FnMut(Vec<J>) -> Vec<R>) {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let waiting = mem::take(&mut self.combiner.queue.lock().waiting);
             if waiting.is_empty() {
                 return;
             }
+
             let (jobs, tickets) = waiting.into_iter().unzip();
             self.tickets = tickets;
             let results = work(jobs);
@@ -148,7 +143,7 @@ impl<J, R> Shift<'_, J, R> {
     }
 }
 
-impl<J, R> Drop for Shift<'_, J, R> {
+impl<J, R> Drop for Worker<'_, J, R> {
     fn drop(&mut self) {
         for ticket in self.tickets.drain(..) {
             ticket.set(State::Abandoned);

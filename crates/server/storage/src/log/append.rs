@@ -1,4 +1,11 @@
-//! Appending: checks, offsets, one write for all that wait, and then what readers see.
+//! Appends batches to the active segment, in three steps under the writer's lock.
+//!
+//! 1. *Stage*: check a batch, give it its offsets, and apply it to the producer state, so that the
+//!    next batch is checked against it.
+//! 2. *Write* a group of staged batches with one system call. If that fails, the producer state is
+//!    rolled back and all of them fail.
+//! 3. *Publish* the group: update the indexes, the log end offset and the tail cache. Only now can
+//!    readers see it.
 use super::{Log, Writer};
 use crate::{
     AbortedTransaction, Append, AppendInfo, AppendOrigin, Durability, Error, LogConfig,
@@ -22,35 +29,46 @@ use std::{
     sync::{Arc, atomic::Ordering::Release},
 };
 
-/// One write takes no more than this, unless a batch is larger.
-const WRITE_BYTES: usize = 1 << 20;
+/// Maximum size of one write, unless a single batch is larger.
+const MAX_WRITE_BYTES: usize = 1 << 20;
 
-/// Below this, a copy costs less than a second piece, and pins no network buffer.
-const COPY_BELOW: usize = 8 << 10;
+/// A smaller batch is copied. That costs less than a second buffer in the write, and pins no
+/// network buffer.
+const COPY_BELOW_BYTES: usize = 8 << 10;
 
 /// A batch that pins so many times its own size is copied.
 const PINNED_FACTOR: usize = 2;
 
-/// Inflated size of a control record beyond which it is none.
-const CONTROL_LIMIT: usize = 64 << 10;
+/// A control record that decompresses to more than this is malformed.
+const MAX_CONTROL_RECORD_BYTES: usize = 64 << 10;
 
-/// A batch with its place in the log, not written yet.
+/// A batch is written from at most two buffers: its header and its body.
+const BUFFERS_PER_BATCH: usize = 2;
+
+/// A batch that has its offsets, but is not written yet.
 struct StagedBatch {
     header: BatchHeader,
     cached: CachedBatch,
+    /// Restores the producer state if the write fails. `None` without a producer id.
     undo: Option<Undo>,
-    /// The entry of the transaction index, if the batch aborts a transaction. Few do, so it is boxed.
+    /// The entry of the transaction index, if the batch aborts a transaction. Few do, so it is
+    /// boxed.
     aborted: Option<Box<AbortedTransaction>>,
 }
 
 /// Batches that are written together.
 #[derive(Default)]
-struct Group {
+struct WriteGroup {
     staged: Vec<StagedBatch>,
     bytes: usize,
 }
 
-impl Group {
+impl WriteGroup {
+    fn push(&mut self, staged: StagedBatch) {
+        self.bytes += staged.cached.size();
+        self.staged.push(staged);
+    }
+
     /// The offset after the last batch.
     fn end(&self, written_end: Offset) -> Offset {
         self.staged
@@ -60,34 +78,40 @@ impl Group {
 }
 
 impl Log {
-    /// Appends one batch; gives it its offsets.
+    /// Appends one batch, and assigns its offsets.
     ///
-    /// Blocks for a write to the page cache, typically 10 to 50 us; for the disk only when the kernel throttles. Threads
-    /// that append to one log at the same time share writes.
+    /// Blocks for a write to the page cache, typically 10 to 50 us; for the disk only when the
+    /// kernel throttles. Threads that append to one log at the same time share writes.
     pub fn append_as_leader(&self, append: Append) -> Result<AppendInfo, Error> {
         self.append_all_as_leader(vec![append])
             .pop()
             .expect("one batch has one result")
     }
 
-    /// Appends batches in their order, in as few writes as may be. One that is refused keeps none of the others out.
+    /// Appends batches in their order, in as few writes as possible. A refused batch does not
+    /// affect the others.
     ///
-    /// As many results as batches, in order.
+    /// Returns one result for each batch, in order.
     pub fn append_all_as_leader(&self, appends: Vec<Append>) -> Vec<Result<AppendInfo, Error>> {
-        self.appends.run(appends, |jobs| {
-            let jobs = match <[Vec<Append>; 1]>::try_from(jobs) {
-                Ok([appends]) => return vec![self.append_all(appends)],
-                Err(jobs) => jobs,
-            };
-            let lengths: Vec<usize> = jobs.iter().map(Vec::len).collect();
-            let mut results = self
-                .append_all(jobs.into_iter().flatten().collect())
-                .into_iter();
-            lengths
-                .into_iter()
-                .map(|length| results.by_ref().take(length).collect())
-                .collect()
-        })
+        self.appends.run(appends, |jobs| self.append_combined(jobs))
+    }
+
+    /// Appends the batches of several threads together, and returns the results of each thread.
+    fn append_combined(&self, jobs: Vec<Vec<Append>>) -> Vec<Vec<Result<AppendInfo, Error>>> {
+        // Without contention there is one job, which need not be merged and split.
+        let jobs = match <[Vec<Append>; 1]>::try_from(jobs) {
+            Ok([appends]) => return vec![self.append_all(appends)],
+            Err(jobs) => jobs,
+        };
+
+        let lengths: Vec<usize> = jobs.iter().map(Vec::len).collect();
+        let mut results = self
+            .append_all(jobs.into_iter().flatten().collect())
+            .into_iter();
+        lengths
+            .into_iter()
+            .map(|length| results.by_ref().take(length).collect())
+            .collect()
     }
 
     /// Appends batches that a leader has given offsets and epochs. Returns the log end offset.
@@ -96,10 +120,11 @@ impl Log {
     pub fn append_as_follower(&self, batches: Bytes, now_ms: i64) -> Result<Offset, Error> {
         let mut writer = self.writer.lock();
         self.check_usable()?;
+
         let config = self.config();
-        let mut group = Group::default();
+        let mut group = WriteGroup::default();
         let staged = self.stage_replicated(&mut writer, &config, &mut group, batches, now_ms);
-        // What came before a bad batch is good.
+        // The batches before a bad one are still written.
         let written = self.write_group(&mut writer, &config, group, now_ms);
         staged.and(written)?;
         Ok(self.log_end_offset())
@@ -108,21 +133,23 @@ impl Log {
     fn append_all(&self, appends: Vec<Append>) -> Vec<Result<AppendInfo, Error>> {
         let mut writer = self.writer.lock();
         let config = self.config();
-        let mut group = Group::default();
+        let mut group = WriteGroup::default();
         let mut results: Vec<Result<AppendInfo, Error>> = Vec::with_capacity(appends.len());
 
-        // Which results stand and fall with the group.
+        // The indexes of the results that become errors if the group cannot be written.
         let mut in_group = Vec::new();
         let now_ms = appends.first().map_or(0, |append| append.now_ms);
         for append in appends {
-            if self.breaks_group(&group, &config, &append) {
+            if self.must_write_before(&group, &config, &append) {
                 let written =
                     self.write_group(&mut writer, &config, std::mem::take(&mut group), now_ms);
-                settle(&mut results, &mut in_group, &written);
+                apply_write_result(&mut results, &mut in_group, &written);
             }
 
             let before = group.staged.len();
             let result = self.stage(&mut writer, &config, &mut group, &append);
+
+            // The duplicate of a batch that is only staged must fail with it.
             let repeats_staged = || {
                 result
                     .as_ref()
@@ -135,35 +162,36 @@ impl Log {
         }
 
         let written = self.write_group(&mut writer, &config, group, now_ms);
-        settle(&mut results, &mut in_group, &written);
+        apply_write_result(&mut results, &mut in_group, &written);
         results
     }
 
-    /// Whether the group is written before this batch is looked at: because it is large enough, or because the batch may
-    /// begin a segment.
-    fn breaks_group(&self, group: &Group, config: &LogConfig, append: &Append) -> bool {
+    /// Whether the group must be written before this batch is staged: because it is full, or
+    /// because the batch may begin a segment.
+    fn must_write_before(&self, group: &WriteGroup, config: &LogConfig, append: &Append) -> bool {
         if group.staged.is_empty() {
             return false;
         }
         let Ok(header) = BatchHeader::read(&append.batch) else {
             return false;
         };
-        group.bytes + append.batch.len() > WRITE_BYTES
-            || group.staged.len() * 2 + 2 > fs::MAX_BUFFERS
-            || self.needs_roll(
-                config,
-                group,
-                &stamped(header, config, append.now_ms),
-                group.end(self.log_end_offset()),
-                append.now_ms,
-            )
+
+        let is_full = group.bytes + append.batch.len() > MAX_WRITE_BYTES
+            || (group.staged.len() + 1) * BUFFERS_PER_BATCH > fs::MAX_BUFFERS;
+        if is_full {
+            return true;
+        }
+
+        let header = with_stored_timestamp(header, config, append.now_ms);
+        let base = group.end(self.log_end_offset());
+        self.needs_roll(config, group, &header, base, append.now_ms)
     }
 
     /// Whether a batch that will start at `base` belongs into a new segment.
     fn needs_roll(
         &self,
         config: &LogConfig,
-        group: &Group,
+        group: &WriteGroup,
         header: &BatchHeader,
         base: Offset,
         now_ms: i64,
@@ -182,21 +210,23 @@ impl Log {
         )
     }
 
-    /// Checks a batch and gives it its place. A duplicate is answered and not staged.
+    /// Checks a batch and adds it to the group. A duplicate gets the offsets of its first copy, and
+    /// is not staged.
     fn stage(
         &self,
         writer: &mut Writer,
         config: &LogConfig,
-        group: &mut Group,
+        group: &mut WriteGroup,
         append: &Append,
     ) -> Result<AppendInfo, Error> {
         self.check_usable()?;
         let batch = RecordBatch::parse(append.batch.clone())
             .map_err(|error| Error::InvalidBatch(Arc::new(error)))?;
         let mut header = *batch.header();
-        if header.size_in_bytes() as u64 > config.segment_bytes.0 {
-            let size = header.size_in_bytes();
-            let segment_bytes = config.segment_bytes.0;
+
+        let size = header.size_in_bytes();
+        let segment_bytes = config.segment_bytes.0;
+        if size as u64 > segment_bytes {
             return Err(Error::BatchTooLarge {
                 size,
                 segment_bytes,
@@ -212,30 +242,13 @@ impl Log {
         }
 
         let marker = read_marker(&header, || batch.body())?;
-        if header.has_producer_id() {
-            let check = match append.origin {
-                AppendOrigin::Client => Check::Client(append.first_sequence),
-                AppendOrigin::Coordinator => Check::Coordinator {
-                    transaction_version: append.transaction_version,
-                },
-            };
-
-            if let Verdict::Duplicate(first) =
-                self.producers
-                    .lock()
-                    .check(&header, marker.as_ref(), check)?
-            {
-                return Ok(self.duplicate_info(config, &first));
-            }
-
-            if header.is_transactional() {
-                self.check_admission(&header, append)?;
-            }
+        if let Some(first_copy) = self.check_producer(&header, marker.as_ref(), append)? {
+            return Ok(self.duplicate_info(config, &first_copy));
         }
 
         header.base_offset = group.end(self.log_end_offset());
         // A segment is as old as the times that are stored, whatever the producer said.
-        let timed = stamped(header, config, append.now_ms);
+        let timed = with_stored_timestamp(header, config, append.now_ms);
         if group.staged.is_empty()
             && self.needs_roll(config, group, &timed, header.base_offset, append.now_ms)
         {
@@ -249,11 +262,9 @@ impl Log {
             log_append_time_ms = append.now_ms;
         }
 
-        let cached = keep(&header, &batch, append.retained_bytes);
-        group.bytes += cached.size();
-        group
-            .staged
-            .push(self.apply(header, marker.as_ref(), cached));
+        let cached = to_cached_batch(&header, &batch, append.retained_bytes);
+        group.push(self.update_producer(header, marker.as_ref(), cached));
+
         Ok(AppendInfo {
             first_offset: header.base_offset,
             last_offset: header.last_offset(),
@@ -264,12 +275,41 @@ impl Log {
         })
     }
 
+    /// Checks the producer's epoch, sequence and transaction. Returns the first copy if the batch
+    /// is a duplicate.
+    fn check_producer(
+        &self,
+        header: &BatchHeader,
+        marker: Option<&EndTransactionMarker>,
+        append: &Append,
+    ) -> Result<Option<BatchSpan>, Error> {
+        if !header.has_producer_id() {
+            return Ok(None);
+        }
+
+        let check = match append.origin {
+            AppendOrigin::Client => Check::Client(append.first_sequence),
+            AppendOrigin::Coordinator => Check::Coordinator {
+                transaction_version: append.transaction_version,
+            },
+        };
+        let verdict = self.producers.lock().check(header, marker, check)?;
+        if let Verdict::Duplicate(first_copy) = verdict {
+            return Ok(Some(first_copy));
+        }
+
+        if header.is_transactional() {
+            self.check_admission(header, append)?;
+        }
+        Ok(None)
+    }
+
     fn duplicate_info(&self, config: &LogConfig, first: &BatchSpan) -> AppendInfo {
         let last_offset = Offset(first.last_offset);
         AppendInfo {
             first_offset: first.first_offset(),
             last_offset,
-            // As Kafka answers, also where the times are the producer's.
+            // Kafka reports this time too, even if the topic stores the producer's timestamps.
             log_append_time_ms: first.timestamp,
             log_start_offset: self.earliest_offset(),
             duplicate: true,
@@ -277,11 +317,13 @@ impl Log {
         }
     }
 
+    /// Stages a leader's batches as they are, and writes each group that is full. The caller writes
+    /// the last one.
     fn stage_replicated(
         &self,
         writer: &mut Writer,
         config: &LogConfig,
-        group: &mut Group,
+        group: &mut WriteGroup,
         bytes: Bytes,
         now_ms: i64,
     ) -> Result<(), Error> {
@@ -289,6 +331,7 @@ impl Log {
             let invalid = |error| Error::InvalidBatch(Arc::new(error));
             let batch = batch.map_err(invalid)?;
             batch.verify_crc().map_err(invalid)?;
+
             let header = *batch.header();
             let end = group.end(self.log_end_offset());
             if header.base_offset < end {
@@ -305,29 +348,24 @@ impl Log {
             }
 
             let marker = read_marker(&header, || batch.body())?;
-            let size = header.size_in_bytes();
-            let bytes = batch.into_bytes();
-            let base = header.base_offset;
-            let last = header.last_offset();
             let cached = CachedBatch {
-                base,
-                last,
-                head: bytes,
+                base: header.base_offset,
+                last: header.last_offset(),
+                head: batch.into_bytes(),
                 body: None,
-                retained: size,
+                retained: header.size_in_bytes(),
             };
-            group.bytes += size;
-            group
-                .staged
-                .push(self.apply(header, marker.as_ref(), cached));
-            if group.bytes > WRITE_BYTES || group.staged.len() == fs::MAX_BUFFERS {
+            group.push(self.update_producer(header, marker.as_ref(), cached));
+
+            if group.bytes > MAX_WRITE_BYTES || group.staged.len() == fs::MAX_BUFFERS {
                 self.write_group(writer, config, std::mem::take(group), now_ms)?;
             }
         }
         Ok(())
     }
 
-    fn apply(
+    /// Applies a batch to the state of its producer, in a way that can be undone.
+    fn update_producer(
         &self,
         header: BatchHeader,
         marker: Option<&EndTransactionMarker>,
@@ -345,7 +383,8 @@ impl Log {
         let mut producers = self.producers.lock();
         let (completed, undo) = producers.apply(&header, marker);
 
-        // The entry has the last stable offset of this moment. Later batches of the group can end other transactions.
+        // The entry has the last stable offset of this moment. Later batches of the group can end
+        // other transactions.
         let aborted = completed
             .filter(|completed| !completed.committed)
             .map(|ended| Box::new(producers.aborted(&ended)));
@@ -362,20 +401,18 @@ impl Log {
         &self,
         writer: &mut Writer,
         config: &LogConfig,
-        group: Group,
+        group: WriteGroup,
         now_ms: i64,
     ) -> Result<(), Error> {
         if group.staged.is_empty() {
             return Ok(());
         }
-        let (base, position, txn_bytes) = {
-            let view = self.view.read();
-            (
-                view.active.base,
-                view.active.size,
-                view.active.txn_index.length(),
-            )
-        };
+
+        let view = self.view.read();
+        let base = view.active.base;
+        let position = view.active.size;
+        let txn_bytes = view.active.txn_index.length();
+        drop(view);
 
         let written = self
             .write_aborted(base, txn_bytes, &group)
@@ -386,14 +423,7 @@ impl Log {
         let aborted = match written {
             Ok(aborted) => aborted,
             Err(error) => {
-                let mut producers = self.producers.lock();
-                group
-                    .staged
-                    .into_iter()
-                    .rev()
-                    .filter_map(|staged| staged.undo)
-                    .for_each(|undo| producers.undo(&undo));
-                drop(producers);
+                self.roll_back_producers(group);
                 if let Error::SegmentGone(path) = &error {
                     // The sender tries again, and finds a new segment.
                     self.replace_lost_file_locked(writer, path)?;
@@ -409,15 +439,27 @@ impl Log {
         Ok(())
     }
 
+    /// Takes back the changes to the producer state, the newest first.
+    fn roll_back_producers(&self, group: WriteGroup) {
+        let mut producers = self.producers.lock();
+        for staged in group.staged.into_iter().rev() {
+            if let Some(undo) = staged.undo {
+                producers.undo(&undo);
+            }
+        }
+    }
+
     fn write_batches(
         &self,
         writer: &mut Writer,
         config: &LogConfig,
         base: Offset,
         position: u32,
-        group: &Group,
+        group: &WriteGroup,
     ) -> Result<(), Error> {
         let file = self.files.open_to_read(base, FileKind::Log)?;
+
+        // Allocating pages is most of a write's cost, so space is reserved ahead.
         let end = u64::from(position) + group.bytes as u64;
         if let Some(room) = policy::room_to_reserve(
             u64::from(position)..end,
@@ -428,7 +470,7 @@ impl Log {
             writer.reserved_end = room.end;
         }
 
-        let mut buffers = Vec::with_capacity(group.staged.len() * 2);
+        let mut buffers = Vec::with_capacity(group.staged.len() * BUFFERS_PER_BATCH);
         for staged in &group.staged {
             buffers.push(IoSlice::new(&staged.cached.head));
             buffers.extend(staged.cached.body.as_deref().map(IoSlice::new));
@@ -436,9 +478,11 @@ impl Log {
 
         fs::write_all_at(&*file, &mut buffers, u64::from(position)).map_err(|error| {
             let failed = self.files.failed(base, FileKind::Log, &error);
-            self.cut_off(&*file, base, position);
+            self.discard_partial_write(&*file, base, position);
             failed
         })?;
+
+        // These batches were just validated, so a fetch may send them without reading them.
         self.checked.add(
             &file,
             self.truncations(),
@@ -447,17 +491,23 @@ impl Log {
         Ok(())
     }
 
-    /// After a failed write, so that the file ends where the log does.
-    fn cut_off(&self, file: &dyn LogFile, base: Offset, position: u32) {
+    /// Truncates the file after a failed write, so that it ends where the log does.
+    fn discard_partial_write(&self, file: &dyn LogFile, base: Offset, position: u32) {
         if let Err(error) = file.set_len(u64::from(position)) {
             self.directory()
                 .fatal(&self.files.path(base, suffix::LOG), &error);
         }
     }
 
-    /// Enters aborted transactions into the index ahead of their markers: an entry without its marker lies beyond what is
-    /// valid and is written over. Returns the entries.
-    fn write_aborted(&self, base: Offset, txn_bytes: u32, group: &Group) -> Result<Vec<u8>, Error> {
+    /// Writes the aborted transactions to their index, and returns the entries. This comes before
+    /// their markers are written: an entry without its marker lies beyond the valid length of the
+    /// index, and is overwritten later.
+    fn write_aborted(
+        &self,
+        base: Offset,
+        txn_bytes: u32,
+        group: &WriteGroup,
+    ) -> Result<Vec<u8>, Error> {
         let aborted = group
             .staged
             .iter()
@@ -469,7 +519,8 @@ impl Log {
         Ok(entries)
     }
 
-    fn publish(&self, config: &LogConfig, group: Group, aborted: &[u8]) {
+    /// Makes a written group visible to readers.
+    fn publish(&self, config: &LogConfig, group: WriteGroup, aborted: &[u8]) {
         let end = group.end(self.log_end_offset());
         if group.staged.iter().any(|staged| staged.undo.is_some()) {
             self.note_first_unstable(&self.producers.lock());
@@ -484,15 +535,18 @@ impl Log {
                 view.epochs_unwritten |= view.epochs.observe(epoch, header.base_offset);
             }
             view.active.txn_index.extend(aborted);
-            // Under the lock, so that whoever holds it finds the segments to end where the log does.
+            // Under the lock, so that whoever holds it finds the segments to end where the log
+            // does.
             self.set_end(end);
         }
+
         self.tail.append(
             group.bytes,
             group.staged.into_iter().map(|staged| staged.cached),
         );
     }
 
+    /// Counts a write, and asks for a checkpoint or a flush if enough has accumulated.
     fn note_unflushed(
         &self,
         writer: &mut Writer,
@@ -505,6 +559,7 @@ impl Log {
         writer.unflushed_messages += messages;
         writer.unflushed_since_ms.get_or_insert(now_ms);
         writer.written_ms = now_ms;
+
         if writer.unflushed_bytes >= self.settings.unflushed_bytes {
             writer.unflushed_bytes = 0;
             self.request_checkpoint();
@@ -549,8 +604,8 @@ impl crate::segment::Active {
     }
 }
 
-/// The header with the greatest time that it will be stored with. Its CRC is of no use.
-fn stamped(header: BatchHeader, config: &LogConfig, now_ms: i64) -> BatchHeader {
+/// Returns the header with the maximum timestamp that will be stored. Its CRC is not updated.
+fn with_stored_timestamp(header: BatchHeader, config: &LogConfig, now_ms: i64) -> BatchHeader {
     match config.timestamp_type {
         TimestampType::LogAppendTime => BatchHeader {
             max_timestamp: now_ms,
@@ -560,8 +615,9 @@ fn stamped(header: BatchHeader, config: &LogConfig, now_ms: i64) -> BatchHeader 
     }
 }
 
-/// Gives a failed group's error to all who were in it.
-fn settle(
+/// Gives the error of a failed write to all batches of its group, and empties the list for the next
+/// group.
+fn apply_write_result(
     results: &mut [Result<AppendInfo, Error>],
     in_group: &mut Vec<usize>,
     written: &Result<(), Error>,
@@ -573,12 +629,17 @@ fn settle(
     }
 }
 
-/// The batch as it is written and kept: in one exact piece if small, else a new header and the body where it lies.
-fn keep(header: &BatchHeader, batch: &RecordBatch, retained_bytes: usize) -> CachedBatch {
+/// Returns the batch with its new header, for the write and the tail cache. The body stays in the
+/// request's buffer unless a copy is cheaper.
+fn to_cached_batch(
+    header: &BatchHeader,
+    batch: &RecordBatch,
+    retained_bytes: usize,
+) -> CachedBatch {
     let size = batch.bytes().len();
     let base = header.base_offset;
     let last = header.last_offset();
-    if size < COPY_BELOW || retained_bytes > size.saturating_mul(PINNED_FACTOR) {
+    if size < COPY_BELOW_BYTES || retained_bytes > size.saturating_mul(PINNED_FACTOR) {
         let mut copy = BytesMut::with_capacity(size);
         copy.extend_from_slice(&header.to_bytes());
         copy.extend_from_slice(batch.body_slice());
@@ -602,7 +663,7 @@ fn keep(header: &BatchHeader, batch: &RecordBatch, retained_bytes: usize) -> Cac
     }
 }
 
-/// What a control batch says about its producer's transaction. Other control batches say nothing here.
+/// Returns the marker if the batch ends a transaction, and `None` for any other batch.
 pub(super) fn read_marker(
     header: &BatchHeader,
     body: impl FnOnce() -> Bytes,
@@ -610,15 +671,18 @@ pub(super) fn read_marker(
     if !header.is_control() || !header.has_producer_id() || header.record_count == 0 {
         return Ok(None);
     }
+
     let malformed = || crate::ProducerError::MalformedMarker {
         producer_id: header.producer_id,
     };
-    let records = Records::open(header, body(), CONTROL_LIMIT).map_err(|_| malformed())?;
+    let records =
+        Records::open(header, body(), MAX_CONTROL_RECORD_BYTES).map_err(|_| malformed())?;
     let record = records
         .iter()
         .next()
         .ok_or_else(malformed)?
         .map_err(|_| malformed())?;
+
     match ControlRecord::read(&record).map_err(|_| malformed())? {
         ControlRecord::EndTransaction(marker) => Ok(Some(marker)),
         ControlRecord::Other(_) => Ok(None),

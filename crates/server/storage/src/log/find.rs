@@ -1,10 +1,10 @@
 //! Finding records without reading them: where they start and end in a segment's file.
 //!
-//! The index leads near to both places, and a few headers from there to the batch. So what a reader gets costs the same to
-//! find, however much it is.
+//! The index leads near to both places, and a few headers from there to the batch. So what a reader
+//! gets costs the same to find, however much it is.
 use super::{
     Log,
-    read::{First, Segment, nothing_at},
+    read::{FirstBatch, Segment, nothing_at},
 };
 use crate::{
     Error, FileRecords, Read, RecordLocation,
@@ -40,7 +40,8 @@ impl End {
 }
 
 impl Log {
-    /// What [`read`](Self::read) returns, but what is not in memory stays in its file until it is sent.
+    /// What [`read`](Self::read) returns, but what is not in memory stays in its file until it is
+    /// sent.
     pub fn find(&self, read: Read) -> Result<RecordLocation, Error> {
         self.undisturbed(|| {
             let Some(read) = self.bounded(read)? else {
@@ -76,8 +77,8 @@ impl Log {
     ) -> Result<Option<RecordLocation>, Error> {
         let (position, first) = match self.first_batch(segment, read)? {
             None => return Ok(None),
-            Some(First::Nothing(found)) => return Ok(Some(RecordLocation::Memory(found))),
-            Some(First::Batch(position, header)) => (position, header),
+            Some(FirstBatch::Nothing(found)) => return Ok(Some(RecordLocation::Memory(found))),
+            Some(FirstBatch::Batch(position, header)) => (position, header),
         };
         let base = segment.base();
         let file = self.files.open_to_read(base, FileKind::Log)?;
@@ -126,8 +127,8 @@ impl Log {
         })))
     }
 
-    /// Checks a batch that is sent although it is longer than the reader allows: nothing else bounds what is promised, and its
-    /// length is not under its CRC.
+    /// Checks a batch that is sent although it is longer than the reader allows: nothing else
+    /// bounds what is promised, and its length is not under its CRC.
     fn check_long_batch(
         &self,
         file: &dyn LogFile,
@@ -149,7 +150,8 @@ impl Log {
         }
     }
 
-    /// The end of the last whole batch up to `limit` that ends below `upper_bound`. `first` is the end of one that does.
+    /// The end of the last whole batch up to `limit` that ends below `upper_bound`. `first` is the
+    /// end of one that does.
     fn last_end(
         &self,
         file: &dyn LogFile,
@@ -172,7 +174,8 @@ impl Log {
                 next_offset: header.base_offset,
             };
             let end = self.follow(file, segment, before, fits)?;
-            // A batch that is left out is not checked, so its offset counts only if the index agrees.
+            // A batch that is left out is not checked, so its offset counts only if the index
+            // agrees.
             let indexed = segment.base().plus(i64::from(entry.relative_offset));
             if end.position > position || header.last_offset() == indexed {
                 return Ok(end);
@@ -327,7 +330,8 @@ impl Log {
         }
     }
 
-    /// The last batch of which the index says that it starts up to `limit` and ends below `upper_bound`.
+    /// The last batch of which the index says that it starts up to `limit` and ends below
+    /// `upper_bound`.
     pub(super) fn last_indexed(
         &self,
         segment: &Segment,

@@ -1,4 +1,8 @@
-//! Reading: from memory if the newest batches have it, else with one read of the file.
+//! Reads batches: from the tail cache if it has them, and otherwise with one read of a segment
+//! file.
+//!
+//! A reader holds no lock while it reads a file. It checks afterwards whether records were removed
+//! meanwhile, and then reads again.
 use super::{Log, View};
 use crate::{
     Error, FetchedRecords, Read,
@@ -25,12 +29,20 @@ pub(super) enum Segment {
     },
 }
 
-/// What a segment has for a reader to begin with.
-pub(super) enum First {
+/// The result of the search for the first batch of a read.
+pub(super) enum FirstBatch {
     /// A batch and its position.
     Batch(u32, BatchHeader),
-    /// What is there may not be read, or not within the limits.
+    /// The batch reaches beyond the upper bound, or is too large. This is the empty result of the
+    /// read.
     Nothing(FetchedRecords),
+}
+
+/// Whole batches at the front of a buffer.
+#[derive(Clone, Copy)]
+struct Prefix {
+    size: usize,
+    next_offset: Offset,
 }
 
 impl Segment {
@@ -88,8 +100,9 @@ impl View {
 }
 
 impl Active {
-    /// Where a batch starts that ends before an offset. Not where the one with the offset itself does, as only its neighbours
-    /// tell whether it is that one.
+    /// Returns the position of a batch that ends before an offset. A search must not begin at the
+    /// batch with the offset itself: the CRC does not cover its base offset, so only its neighbours
+    /// can confirm that.
     pub(super) fn position_before(&self, offset: Offset) -> u32 {
         // Past the reach of the segment is past its last entry.
         let relative_offset = (offset - self.base - 1).clamp(0, i64::from(u32::MAX));
@@ -98,15 +111,16 @@ impl Active {
 }
 
 impl Log {
-    /// Whole batches from the one that contains an offset, as they were appended.
+    /// Returns whole batches as they were appended, beginning with the one that contains an offset.
     ///
-    /// At the upper bound or beyond there are none. Batches that come from a file have their CRC checked; one that is
-    /// broken is an error if it is the first, and otherwise the end of what is returned.
+    /// At the upper bound or beyond there are none. Batches that come from a file have their CRC
+    /// checked; one that is broken is an error if it is the first, and otherwise the end of what is
+    /// returned.
     pub fn read(&self, read: Read) -> Result<FetchedRecords, Error> {
         self.undisturbed(|| self.read_once(read))
     }
 
-    /// Whether a later segment than that of `offset` holds or begins at `end`: one read gives not all up to there.
+    /// Whether `end` lies in a later segment than `offset`, so that one read cannot reach it.
     pub fn is_on_older_segment(&self, offset: Offset, end: Offset) -> bool {
         let view = self.view.read();
         view.segment_at(offset).base() < view.segment_at(end).base()
@@ -123,7 +137,8 @@ impl Log {
         Ok(found.unwrap_or_else(|| nothing_at(read.from)))
     }
 
-    /// The same up to the log's end. `None` if there is nothing to read.
+    /// Checks that a read begins in the log, and lowers its upper bound to the log end offset.
+    /// Returns `None` if there is nothing to read.
     pub(super) fn bounded(&self, mut read: Read) -> Result<Option<Read>, Error> {
         let start = self.log_start_offset();
         let end = self.log_end_offset();
@@ -142,18 +157,19 @@ impl Log {
         Ok(Some(read))
     }
 
-    /// What `look` finds in the first segment that has anything for a reader.
+    /// Searches one segment after the other, from the one where the read begins. Returns the first
+    /// result.
     pub(super) fn in_segments<T>(
         &self,
         read: &Read,
-        look: impl Fn(&Segment) -> Result<Option<T>, Error>,
+        search: impl Fn(&Segment) -> Result<Option<T>, Error>,
     ) -> Result<Option<T>, Error> {
-        let mut looked_at = read.from;
+        let mut offset = read.from;
         loop {
-            let (segment, after) = {
+            let (segment, next_segment) = {
                 let view = self.view.read();
-                let segment = view.segment_at(looked_at);
-                let after = match &segment {
+                let segment = view.segment_at(offset);
+                let next_segment = match &segment {
                     Segment::Closed(segment) => Some(segment.end),
                     Segment::Active { size, position, .. } => {
                         self.tail
@@ -161,39 +177,43 @@ impl Log {
                         None
                     }
                 };
-                (segment, after)
+                (segment, next_segment)
             };
 
-            match (look(&segment)?, after) {
+            match (search(&segment)?, next_segment) {
                 (Some(found), _) => return Ok(Some(found)),
                 // Compaction may leave nothing at the end of a segment.
-                (None, Some(after)) => looked_at = after.max(looked_at),
+                (None, Some(next_segment)) => offset = next_segment.max(offset),
                 (None, None) => return Ok(None),
             }
         }
     }
 
-    /// What `look` finds in the files if nothing is removed from them meanwhile; else it looks again.
+    /// Runs a search of the files, and repeats it if records were removed or new damage was found
+    /// meanwhile.
     ///
-    /// Not to be called with the writer's lock held.
-    pub(super) fn undisturbed<T>(&self, look: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    /// The caller must not hold the writer's lock.
+    pub(super) fn undisturbed<T>(&self, search: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
         loop {
             let removals = self.offsets.removals.load(Acquire);
             self.check_usable()?;
             if removals % 2 == 1 {
-                // A truncation is at work: it has the lock until it is done.
+                // The counter is odd during a truncation, which holds the writer's lock. Wait for
+                // it.
                 drop(self.writer.lock());
                 continue;
             }
 
-            let known = self.files.damaged.count();
-            let found = look();
+            let known_damage = self.files.damaged.count();
+            let found = search();
             if crate::fs::has_missed() {
+                // The page cache lacked something. The caller repeats the read on a thread that may
+                // block.
                 return found;
             }
 
             if self.offsets.removals.load(Acquire) == removals
-                && !self.finds_more(&found, known, removals)?
+                && !self.finds_more(&found, known_damage, removals)?
             {
                 return self.files.must_be_there(found);
             }
@@ -205,24 +225,26 @@ impl Log {
         &self,
         segment: &Segment,
         read: &Read,
-    ) -> Result<Option<First>, Error> {
+    ) -> Result<Option<FirstBatch>, Error> {
         let found = self.find_batch(segment, read.from, IfDamaged::Report)?;
         let Some((position, first)) = found else {
             return Ok(None);
         };
+
         if first.last_offset() >= read.upper_bound {
-            return Ok(Some(First::Nothing(nothing_at(read.from))));
+            return Ok(Some(FirstBatch::Nothing(nothing_at(read.from))));
         }
         if first.size_in_bytes() > read.max_bytes && !read.min_one_batch {
             let nothing = FetchedRecords {
                 first_batch_too_large: true,
                 ..nothing_at(read.from)
             };
-            return Ok(Some(First::Nothing(nothing)));
+            return Ok(Some(FirstBatch::Nothing(nothing)));
         }
-        Ok(Some(First::Batch(position, first)))
+        Ok(Some(FirstBatch::Batch(position, first)))
     }
 
+    /// Reads from one segment. Returns `None` if the records lie in a later one.
     pub(super) fn read_segment(
         &self,
         segment: &Segment,
@@ -230,13 +252,11 @@ impl Log {
     ) -> Result<Option<FetchedRecords>, Error> {
         let (position, first) = match self.first_batch(segment, read)? {
             None => return Ok(None),
-            Some(First::Nothing(found)) => return Ok(Some(found)),
-            Some(First::Batch(position, header)) => (position, header),
+            Some(FirstBatch::Nothing(found)) => return Ok(Some(found)),
+            Some(FirstBatch::Batch(position, header)) => (position, header),
         };
-        let mut found = FetchedRecords {
-            base_offset: first.base_offset,
-            ..nothing_at(read.from)
-        };
+
+        // The first batch is read whole, even if it exceeds `max_bytes`.
         let first_size = first.size_in_bytes();
         let left = (segment.size() - position) as usize;
         let length = read.max_bytes.max(first_size).min(left);
@@ -245,8 +265,8 @@ impl Log {
         file.read_at(&mut bytes, length, u64::from(position))
             .map_err(|error| self.files.failed(segment.base(), FileKind::Log, &error))?;
 
-        let (valid, next) = self.whole_batches(&bytes, read.upper_bound.min(self.end_of(segment)));
-        let Some(next) = next else {
+        let upper_bound = read.upper_bound.min(self.end_of(segment));
+        let Some(valid) = self.valid_prefix(&bytes, upper_bound) else {
             return Err(corrupt(
                 &self.files,
                 segment.base(),
@@ -255,49 +275,58 @@ impl Log {
             ));
         };
 
-        bytes.truncate(valid);
+        bytes.truncate(valid.size);
+        let mut found = FetchedRecords {
+            base_offset: first.base_offset,
+            next_offset: valid.next_offset,
+            size: valid.size,
+            ..FetchedRecords::default()
+        };
         found.chunks.push(Bytes::from(bytes));
-        (found.size, found.next_offset) = (valid, next);
         Ok(Some(found))
     }
 
-    /// Length of the whole and sound batches at the front that end below `upper_bound`, and the offset after them.
-    fn whole_batches(&self, bytes: &[u8], upper_bound: Offset) -> (usize, Option<Offset>) {
-        let mut at = 0;
-        let mut next = None;
-        let mut before = (at, next);
-        let mut epochs = [None::<LeaderEpoch>; 2];
-        while let Ok(header) = BatchHeader::read(&bytes[at..]) {
-            let epoch = header.partition_leader_epoch;
-            let [earlier, last] = epochs;
-            let has_changed = last
-                .and_then(|last| changed_epoch(earlier, last, Some(epoch)))
-                .is_some();
-            if next.is_some_and(|next| header.base_offset < next) || has_changed {
-                // This batch or the one before has a wrong offset, or that one a wrong epoch. The next read finds out which.
-                return if before.1.is_some() {
-                    before
-                } else {
-                    (at, next)
-                };
-            }
+    /// Finds the complete and undamaged batches at the front that end below `upper_bound`. Returns
+    /// `None` if there is none.
+    fn valid_prefix(&self, bytes: &[u8], upper_bound: Offset) -> Option<Prefix> {
+        let mut position = 0;
+        let mut valid: Option<Prefix> = None;
+        let mut without_last_batch: Option<Prefix> = None;
+        let mut last_epoch: Option<LeaderEpoch> = None;
+        let mut epoch_before_last = None;
 
-            epochs = [last, Some(epoch)];
-            let Some(batch) = bytes.get(at..at + header.size_in_bytes()) else {
+        while let Ok(header) = BatchHeader::read(&bytes[position..]) {
+            // The CRC covers neither the base offset nor the leader epoch, so these are compared
+            // with the neighbours.
+            let epoch = Some(header.partition_leader_epoch);
+            let overlaps_last = valid.is_some_and(|valid| header.base_offset < valid.next_offset);
+            let is_last_epoch_wrong = last_epoch
+                .is_some_and(|last| changed_epoch(epoch_before_last, last, epoch).is_some());
+            if overlaps_last || is_last_epoch_wrong {
+                // The damage may be in the last batch, so that is left out unless it is the only
+                // one. The next read finds out.
+                return without_last_batch.or(valid);
+            }
+            epoch_before_last = last_epoch;
+            last_epoch = epoch;
+
+            let Some(batch) = bytes.get(position..position + header.size_in_bytes()) else {
                 break;
             };
-
-            let sound = !self.settings.verify_crc_on_read
+            let is_intact = !self.settings.verify_crc_on_read
                 || header.verify_crc(&batch[HEADER_LEN..]).is_ok();
-            if !sound || header.last_offset() >= upper_bound {
+            if !is_intact || header.last_offset() >= upper_bound {
                 break;
             }
 
-            before = (at, next);
-            at += batch.len();
-            next = Some(header.next_offset());
+            position += batch.len();
+            without_last_batch = valid;
+            valid = Some(Prefix {
+                size: position,
+                next_offset: header.next_offset(),
+            });
         }
-        (at, next)
+        valid
     }
 
     /// The first batch of a segment that ends at or beyond an offset.
