@@ -1,15 +1,16 @@
 //! One client's connection: requests in, replies out, in the same order.
 //!
-//! A request is handled to its end before the next one starts, as in Kafka, with one exception: a two-phase
-//! request (produce, offset commit) takes its place in the order at once and is answered later, so that a
-//! producer with several requests in flight shares the wait for the disk. Produce requests that arrived
-//! together begin together. Replies leave in the order of their requests either way.
+//! A request is handled to its end before the next one starts, as in Kafka, with one exception: a
+//! two-phase request (produce, offset commit) takes its place in the order at once and is answered
+//! later, so that a producer with several requests in flight shares the wait for the disk. Produce
+//! requests that arrived together begin together. Replies leave in the order of their requests
+//! either way.
 //!
-//! Back-pressure is the socket's: nothing is read while a reply cannot be written, too many are due, or requests
-//! take all the memory they may. What the connection holds while it waits is counted, and it may be closed for others.
-//! Nothing is read or begun while the client is above a quota.
-//! A request that has begun must come in whole in good time.
-//! A frame that cannot be understood closes the connection, as Kafka does; the reason is logged.
+//! Back-pressure comes from not reading the socket. Nothing is read while a reply cannot be
+//! written, too many replies are due, requests have used up their memory, or the client is above a
+//! quota. The memory of a waiting connection is counted, and the broker may close it to free memory
+//! for others. A request that arrives too slowly or cannot be decoded closes the connection; the
+//! reason is logged.
 mod authentication;
 
 use super::{
@@ -35,29 +36,33 @@ use bytes::Bytes;
 use host::network::Stream;
 use protocol::{ApiKey, ProduceRequest};
 use std::{
-    future::{Future, poll_fn},
+    future::Future,
     pin::pin,
     sync::Arc,
-    task::Poll,
     time::{Duration, Instant},
 };
 use tokio::io::AsyncWriteExt;
 
-/// Bytes of replies at which they are written before the next request is looked at. A client that asks much and
-/// reads nothing then waits for itself.
+/// Size of the outbox at which it is written before the next request is handled. So a client that
+/// sends requests without reading the replies blocks only itself.
 const OUTBOX_FULL: usize = 256 << 10;
 /// Two-phase requests of one connection that may wait for their second phase together.
 const MAX_WAITING: usize = 64;
-/// Bytes of records sent, and time spent on requests, after which other connections of the thread have their turn.
-const TURN: u64 = 1 << 20;
-const TURN_TIME: Duration = Duration::from_millis(2);
-/// How much more memory a request takes once it is read, where it is no produce request: lists become structures.
-const DECODED: usize = 4;
+/// After sending this many bytes, or handling requests for this long, a connection yields to the
+/// others on its thread.
+const YIELD_AFTER_BYTES: u64 = 1 << 20;
+const YIELD_AFTER_TIME: Duration = Duration::from_millis(2);
+/// The estimated size of a decoded request, as a multiple of its frame. Not used for Produce.
+const DECODED_SIZE_FACTOR: usize = 4;
 /// A request up to this length is copied, so that it keeps no buffer while it waits.
-const COPIED: usize = 4 << 10;
-/// Requests that wait for other clients, for as long as their own client says. All others wait for the broker.
+const MAX_COPIED_FRAME_BYTES: usize = 4 << 10;
+/// Requests that wait for other clients, for as long as their own client says. All others wait for
+/// the broker.
 const WAIT_FOR_CLIENTS: [ApiKey; 3] = [ApiKey::Fetch, ApiKey::JoinGroup, ApiKey::SyncGroup];
+/// Minimum time between two checks whether a connection is idle.
+const MIN_IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Serves a connection until it ends, or until the broker needs its slot or its memory for others.
 pub(crate) async fn serve(
     stream: Stream,
     context: Arc<ConnectionContext>,
@@ -66,29 +71,31 @@ pub(crate) async fn serve(
 ) {
     let config = &context.services.node.config;
     let client_memory = &context.services.client_memory;
-    let idle = config.network.connections_max_idle_ms;
-    let longest = config.network.socket_request_max_bytes.as_usize();
-    let longest = longest.min(client_memory.longest_request());
-    let held = client_memory.holding();
-    let needed_by_others = held.closing();
+    let idle_timeout = config.network.connections_max_idle_ms;
+    let max_request_bytes = config.network.socket_request_max_bytes.as_usize();
+    let max_request_bytes = max_request_bytes.min(client_memory.longest_request());
+
+    let reservation = client_memory.holding();
+    let needed_by_others = reservation.closing();
     let now = Instant::now();
     let _open = context.counters.connection(context.listener);
     let (activity, closing) = permit.split();
     let node = context.services.node.clone();
     let throttle = context.throttle.clone();
+
     let mut connection = Connection {
-        incoming: Incoming::new(longest, request_memory, idle),
+        incoming: Incoming::new(max_request_bytes, request_memory, idle_timeout),
         outbox: Outbox::new(config.log.mainstem_verify_every_read),
         due: DueReplies::new(context.counters.clone()),
         unsent: Vec::new(),
-        idle,
+        idle_timeout,
         received: now,
         now,
-        held,
+        reservation,
         activity,
         muted_until: None,
         sasl: None,
-        authenticated_by: None,
+        authentication_deadline: None,
         context,
     };
 
@@ -103,14 +110,15 @@ pub(crate) async fn serve(
         }
     };
 
-    let ended = ended.unwrap_or_else(|| Err(CloseReason::ForMemory(connection.held.size())));
+    let ended = ended.unwrap_or_else(|| Err(CloseReason::ForMemory(connection.reservation.size())));
     if let Err(reason) = ended {
         tracing::debug!(peer = %connection.context.peer, %reason, "connection closed");
         connection.report_unfinished(&reason, &stream);
     }
 
     if stream.tls.is_some() {
-        // Without its last record, a client takes the end for an attack. Nobody waits for a client that does not read.
+        // Without TLS's close_notify, a client suspects a truncation attack. It is tried only once,
+        // because the client may not be reading.
         let _ = now_or_never(stream.shutdown()).await;
     }
 }
@@ -119,27 +127,28 @@ struct Connection<'a> {
     incoming: Incoming,
     outbox: Outbox,
     due: DueReplies,
-    /// Answered, and not written whole yet.
+    /// The timings of the replies in the outbox. They enter the metrics once these are written.
     unsent: Vec<ResponseInfo>,
-    /// What it holds while it waits.
-    held: MemoryReservation,
+    /// This connection's share of the memory for clients.
+    reservation: MemoryReservation,
     activity: ActivityClock<'a>,
-    /// How long nothing may happen (`connections.max.idle.ms`): no byte read or written, no request answered.
-    idle: Option<Duration>,
+    /// How long nothing may happen (`connections.max.idle_timeout.ms`): no byte read or written, no
+    /// request answered.
+    idle_timeout: Option<Duration>,
     /// When bytes came in last.
     received: Instant,
-    /// The clock, as it was read last: whenever something may have taken long, and no more often.
+    /// A cached reading of the clock, which is renewed after each step that may have taken long.
     now: Instant,
     /// When frames are handled again, if a quota has stopped that.
     muted_until: Option<Instant>,
-    /// On a listener with SASL.
+    /// Set on a listener with SASL.
     sasl: Option<Box<SaslSession>>,
     /// When the SASL exchange that is due or under way must be complete.
-    authenticated_by: Option<Instant>,
+    authentication_deadline: Option<Instant>,
     context: Arc<ConnectionContext>,
 }
 
-/// Produce requests one behind the other, not begun yet.
+/// Consecutive produce requests, which are collected to begin together.
 #[derive(Default)]
 struct ProduceRequests {
     request_info: Vec<(RequestInfo, Option<Lease>)>,
@@ -148,36 +157,41 @@ struct ProduceRequests {
 
 impl Connection<'_> {
     async fn run(&mut self, stream: &mut Socket) -> Result<(), CloseReason> {
+        // Rare steps are boxed, to keep the future of every connection small.
         if let Some(listener) = self.listener().cloned() {
             Box::pin(self.secure(stream, listener)).await?;
         }
-        let idle = self.idle;
-        let deadline = tokio::time::sleep(idle.unwrap_or(Duration::MAX / 4));
-        tokio::pin!(deadline);
+
+        let idle_timeout = self.idle_timeout;
+        let idle_timer = tokio::time::sleep(idle_timeout.unwrap_or(Duration::MAX / 4));
+        tokio::pin!(idle_timer);
 
         loop {
             let has_more = self.handle_frames(stream).await?;
             self.take_ready().await?;
             self.write(stream).await?;
             if has_more && self.due.len() < MAX_WAITING {
-                // What lies in the buffer makes the socket say nothing.
+                // The next frame may be in the buffer already, so the socket would not signal it.
                 continue;
             }
 
+            // Two limits on memory can stop reading: the connection's reservation may be unable to
+            // grow, and the next request may have to wait for its lease.
             self.incoming.release_unused();
             let muted_until = self.muted_until.take();
-            let wanted = self.wanted_memory()?.filter(|_| muted_until.is_none());
-            let has_place = self.due.len() < MAX_WAITING && muted_until.is_none();
-            let must_wait = self.incoming.must_wait()?;
-            let reads_on = has_place && !must_wait && wanted.is_none();
-            let whole_at = self.incoming.must_be_whole_at(self.now, reads_on)?;
-            let whole_at = self.authenticated_by.or(whole_at);
+            let needed_memory = self.reserve_for_read()?.filter(|_| muted_until.is_none());
+            let has_room = self.due.len() < MAX_WAITING && muted_until.is_none();
+            let awaits_lease = self.incoming.awaits_lease()?;
+            let can_read = has_room && !awaits_lease && needed_memory.is_none();
+
+            let request_deadline = self.incoming.request_deadline(self.now, can_read)?;
+            let deadline = self.authentication_deadline.or(request_deadline);
 
             // A client that is throttled must not keep memory from others.
-            if (reads_on || muted_until.is_some()) && self.due.is_empty() {
-                self.held.waits_for_client(self.now);
+            if (can_read || muted_until.is_some()) && self.due.is_empty() {
+                self.reservation.waits_for_client(self.now);
             } else {
-                self.held.waits_for_broker();
+                self.reservation.waits_for_broker();
             }
 
             tokio::select! {
@@ -185,56 +199,72 @@ impl Connection<'_> {
                 (answered, response) = self.due.next(), if !self.due.is_empty() => {
                     self.enqueue(answered, response)?;
                 }
-                read = self.incoming.read(stream), if reads_on || has_place && must_wait => {
-                    let count = read?;
-                    if count > 0 {
-                        self.context.counters.bytes_read.add(count as u64);
-                        self.now = Instant::now();
-                        self.received = self.now;
-                        self.activity.at(self.now);
-                    }
+                // While the request awaits its lease, `read` waits for that and reads nothing.
+                read = self.incoming.read(stream), if can_read || (has_room && awaits_lease) => {
+                    self.on_bytes_read(read?);
                 }
-                () = self.held.wait_for_memory(wanted.unwrap_or(0)), if wanted.is_some() => {}
-                () = tokio::time::sleep_until(whole_at.unwrap_or(self.now).into()), if whole_at.is_some() => {
-                    return Err(match self.authenticated_by {
+                () = self.reservation.wait_for_memory(needed_memory.unwrap_or(0)),
+                    if needed_memory.is_some() => {}
+                () = sleep_until(deadline), if deadline.is_some() => {
+                    return Err(match self.authentication_deadline {
                         Some(_) => CloseReason::AuthenticationTimeout,
                         None => CloseReason::TooSlow(self.incoming.elapsed()),
                     });
                 }
-                () = async { tokio::time::sleep_until(muted_until.expect("the branch is guarded").into()).await }, if muted_until.is_some() => {
+                () = sleep_until(muted_until), if muted_until.is_some() => {
                     self.now = Instant::now();
                 }
-                () = &mut deadline, if idle.is_some() => {
-                    let limit = idle.expect("the branch is guarded");
-                    if self.received.elapsed() >= limit && self.due.is_empty() {
-                        return Err(CloseReason::Idle(limit));
-                    }
-                    let next = (self.received + limit).max(Instant::now() + Duration::from_millis(10));
-                    deadline.as_mut().reset(next.into());
+                () = &mut idle_timer, if idle_timeout.is_some() => {
+                    let limit = idle_timeout.expect("the branch is guarded");
+                    idle_timer.as_mut().reset(self.check_idle(limit)?.into());
                 }
             }
-            self.held.goes_on();
+            self.reservation.goes_on();
         }
     }
 
-    /// Bytes of memory that it holds for its client.
+    fn on_bytes_read(&mut self, count: usize) {
+        if count > 0 {
+            self.context.counters.bytes_read.add(count as u64);
+            self.now = Instant::now();
+            self.received = self.now;
+            self.activity.at(self.now);
+        }
+    }
+
+    /// Fails if the connection has been idle for `limit`, and otherwise returns when to check
+    /// again. This is cheaper than resetting a timer at each read.
+    fn check_idle(&self, limit: Duration) -> Result<Instant, CloseReason> {
+        if self.received.elapsed() >= limit && self.due.is_empty() {
+            return Err(CloseReason::Idle(limit));
+        }
+        Ok((self.received + limit).max(Instant::now() + MIN_IDLE_CHECK_INTERVAL))
+    }
+
+    /// Returns the bytes that the connection holds for its client.
     fn memory(&self) -> usize {
         self.incoming.size() + self.due.request_bytes() + self.outbox.memory()
     }
 
-    /// Counts what it holds. Returns how much it must hold to read on, if that is more than it can have now.
-    fn wanted_memory(&mut self) -> Result<Option<usize>, CloseReason> {
-        let holds = self.memory();
-        self.held.set(holds);
+    /// Reserves the memory for the next read. If that is not available now, returns the size of the
+    /// reservation to wait for.
+    fn reserve_for_read(&mut self) -> Result<Option<usize>, CloseReason> {
+        let used = self.memory();
+        self.reservation.set(used);
+
         let growth = self.incoming.growth()?;
-        Ok((growth > 0 && !self.held.try_grow(holds + growth)).then_some(holds + growth))
+        let needed = used + growth;
+        let is_reserved = growth == 0 || self.reservation.try_grow(needed);
+        Ok((!is_reserved).then_some(needed))
     }
 
-    /// Whether it stopped because too many are due, so that there may be another frame at hand.
+    /// Handles the complete frames in the buffer. Returns whether it stopped because too many
+    /// replies are due, so that frames may be left.
     async fn handle_frames(&mut self, stream: &mut Socket) -> Result<bool, CloseReason> {
         let mut gathered = ProduceRequests::default();
         let mut has_more = true;
-        let mut turn = self.now;
+        let mut last_yield = self.now;
+
         while self.due.len() + gathered.request_info.len() < MAX_WAITING {
             self.muted_until = self.context.throttle.muted_until();
             let next = if self.muted_until.is_none() {
@@ -261,6 +291,8 @@ impl Connection<'_> {
             let received = self.received;
             let begun = self.now;
             let started = dispatch::start(&self.context, without_buffer(frame));
+
+            // Anything else ends a run of produce requests, also a frame that cannot be decoded.
             if !matches!(started, Ok((_, Invocation::Produce(..)))) {
                 self.produce(stream, std::mem::take(&mut gathered)).await?;
             }
@@ -286,7 +318,7 @@ impl Connection<'_> {
                 Invocation::Alone(handling) => handling,
             };
 
-            // Everything before it is answered first; what has been answered need not wait for this one.
+            // Earlier requests must have ended before this one begins.
             self.answer_all_due().await?;
             request_info.begun = self.now;
             self.handle_alone(stream, request_info, handling).await?;
@@ -296,13 +328,9 @@ impl Connection<'_> {
                 self.write(stream).await?;
             }
 
-            if self.now.saturating_duration_since(turn) >= TURN_TIME {
-                self.held.set(self.memory());
-                self.held.waits_for_broker();
-                tokio::task::yield_now().await;
-                self.held.goes_on();
-                self.now = Instant::now();
-                turn = self.now;
+            if self.now.saturating_duration_since(last_yield) >= YIELD_AFTER_TIME {
+                self.yield_to_others().await;
+                last_yield = self.now;
             }
         }
 
@@ -310,6 +338,15 @@ impl Connection<'_> {
         Ok(has_more)
     }
 
+    async fn yield_to_others(&mut self) {
+        self.reservation.set(self.memory());
+        self.reservation.waits_for_broker();
+        tokio::task::yield_now().await;
+        self.reservation.goes_on();
+        self.now = Instant::now();
+    }
+
+    /// Appends the records of these requests, and queues their replies.
     async fn produce(
         &mut self,
         stream: &mut Socket,
@@ -327,7 +364,7 @@ impl Connection<'_> {
             .iter()
             .map(|(request_info, _)| request_info.bytes)
             .sum();
-        self.held.set(self.memory() + bytes);
+        self.reservation.set(self.memory() + bytes);
 
         let mut appending = pin!(dispatch::produce(
             requests,
@@ -337,6 +374,7 @@ impl Connection<'_> {
             Some(replies) => replies,
             None => Box::pin(self.reply_until(stream, appending, bytes)).await?,
         };
+
         self.now = Instant::now();
         for (request_info, reply) in request_info.into_iter().zip(replies) {
             self.due.push(request_info, reply, self.now);
@@ -344,7 +382,8 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// Writes the replies of earlier requests while produce requests of so many `bytes` wait, as for their transaction's coordinator.
+    /// Writes the replies of earlier requests while produce requests of so many `bytes` wait, as
+    /// for their transaction's coordinator.
     async fn reply_until<T>(
         &mut self,
         stream: &mut Socket,
@@ -355,7 +394,7 @@ impl Connection<'_> {
             if let Err(reason) = self.write(stream).await {
                 break reason;
             }
-            self.held.set(self.memory() + bytes);
+            self.reservation.set(self.memory() + bytes);
             tokio::select! {
                 biased;
                 replies = &mut appending => return Ok(replies),
@@ -367,45 +406,51 @@ impl Connection<'_> {
             }
         };
 
-        // What a client has sent before it closed the connection is stored.
+        // Records that a client has sent before it closed the connection are still stored.
         appending.await;
         Err(reason)
     }
 
+    /// Runs a request to its end, and puts its reply into the outbox.
     async fn handle_alone(
         &mut self,
         stream: &mut Socket,
         request_info: RequestInfo,
         mut handling: Pending<Response>,
     ) -> Result<(), CloseReason> {
-        let early = poll_fn(|context| Poll::Ready(handling.as_mut().poll(context))).await;
+        // Most requests end without waiting, and their replies then share a write.
+        let early = now_or_never(&mut handling).await;
         self.now = Instant::now();
-        let (waited_from, response) = match early {
-            Poll::Ready(response) => (None, response),
-            Poll::Pending => {
+
+        let waited_from = early.is_none().then_some(self.now);
+        let response = match early {
+            Some(response) => response,
+            None => {
                 let _waiting = self.context.counters.waiting(request_info.key);
-                let waited_from = self.now;
+                // Earlier replies must not wait for this one.
                 self.write(stream).await?;
-                self.held.set(self.memory() + DECODED * request_info.bytes);
+
+                self.reservation
+                    .set(self.memory() + DECODED_SIZE_FACTOR * request_info.bytes);
                 if WAIT_FOR_CLIENTS.contains(&request_info.key) {
-                    self.held.waits_for_client(self.now);
+                    self.reservation.waits_for_client(self.now);
                 } else {
-                    self.held.waits_for_broker();
+                    self.reservation.waits_for_broker();
                 }
-                let response = within(self.idle, handling).await?;
-                self.held.goes_on();
+
+                let response = with_idle_timeout(self.idle_timeout, handling).await?;
+                self.reservation.goes_on();
                 self.now = Instant::now();
-                (Some(waited_from), response)
+                response
             }
         };
-        self.enqueue(
-            ResponseInfo {
-                request_info,
-                waited_from,
-                answered: self.now,
-            },
-            response,
-        )
+
+        let info = ResponseInfo {
+            request_info,
+            waited_from,
+            answered: self.now,
+        };
+        self.enqueue(info, response)
     }
 
     async fn answer_all_due(&mut self) -> Result<(), CloseReason> {
@@ -427,70 +472,71 @@ impl Connection<'_> {
         Ok(())
     }
 
-    fn enqueue(&mut self, answered: ResponseInfo, response: Response) -> Result<(), CloseReason> {
-        self.now = self.now.max(answered.answered);
+    /// Puts a reply into the outbox.
+    fn enqueue(&mut self, info: ResponseInfo, response: Response) -> Result<(), CloseReason> {
+        self.now = self.now.max(info.answered);
+
         match response {
             Response::Segments(segments) => {
-                self.outbox.push(segments.into_iter().map(Part::Memory));
-                self.unsent.push(answered);
-                return Ok(());
+                self.outbox.push(segments.into_iter().map(Part::Memory))
             }
-            Response::Parts(parts) => {
-                self.outbox.push(parts);
-                self.unsent.push(answered);
-                return Ok(());
-            }
+            Response::Parts(parts) => self.outbox.push(parts),
             Response::Close => return Err(CloseReason::ByHandler),
-            Response::Nothing => {}
+            Response::Nothing => {
+                // There is nothing to send, so the request is done.
+                let counters = self.context.counters.api(info.request_info.key);
+                counters.done(&info, info.answered, info.answered);
+                return Ok(());
+            }
         }
 
-        // There is nothing to send, so it is done.
-        self.context.counters.api(answered.request_info.key).done(
-            &answered,
-            answered.answered,
-            answered.answered,
-        );
+        self.unsent.push(info);
         Ok(())
     }
 
+    /// Writes the whole outbox, and records the timings of its replies.
     async fn write(&mut self, stream: &mut Socket) -> Result<(), CloseReason> {
         if self.outbox.is_empty() {
             return Ok(());
         }
-        let writing = self.now;
+        let write_started = self.now;
         if self.outbox.size() >= OUTBOX_FULL || self.outbox.has_files() {
-            // It may take long.
+            // The write may take long, so the read buffer is given back first.
             self.incoming.release_unused();
         }
 
-        let mut turn = 0;
+        let mut bytes_since_yield = 0;
         while !self.outbox.is_empty() {
-            self.held.set(self.memory() + stream.unsent());
-            self.held.waits_for_client(self.now);
-            let written = within(self.idle, self.outbox.write_some_to(stream)).await??;
+            self.reservation.set(self.memory() + stream.unsent());
+            self.reservation.waits_for_client(self.now);
+            let written =
+                with_idle_timeout(self.idle_timeout, self.outbox.write_some_to(stream)).await??;
             self.context.counters.bytes_written.add(written);
-            turn += written;
+
+            bytes_since_yield += written;
             if !self.outbox.is_empty() {
                 self.now = Instant::now();
             }
-            if turn >= TURN {
-                turn = 0;
+            if bytes_since_yield >= YIELD_AFTER_BYTES {
+                bytes_since_yield = 0;
                 tokio::task::yield_now().await;
             }
         }
 
+        // TLS may still hold encrypted bytes.
         if stream.unsent() > 0 {
-            self.held.set(self.memory() + stream.unsent());
-            within(self.idle, stream.flush()).await??;
+            self.reservation.set(self.memory() + stream.unsent());
+            with_idle_timeout(self.idle_timeout, stream.flush()).await??;
         }
 
-        self.held.goes_on();
+        self.reservation.goes_on();
         self.now = Instant::now();
         for answered in self.unsent.drain(..) {
-            self.context
-                .counters
-                .api(answered.request_info.key)
-                .done(&answered, writing, self.now);
+            self.context.counters.api(answered.request_info.key).done(
+                &answered,
+                write_started,
+                self.now,
+            );
         }
 
         self.unsent.shrink_to(MAX_WAITING);
@@ -499,22 +545,31 @@ impl Connection<'_> {
     }
 }
 
-/// A short request that is no produce request, in memory of its own: it may wait long, and its buffer is large.
+/// Copies a short frame, so that a request that waits does not keep the large read buffer alive.
+/// Produce requests are never copied.
 fn without_buffer(frame: Bytes) -> Bytes {
     const PRODUCE: &[u8] = &(ApiKey::Produce as i16).to_be_bytes();
-    if frame.len() > COPIED || frame.starts_with(PRODUCE) {
+    if frame.len() > MAX_COPIED_FRAME_BYTES || frame.starts_with(PRODUCE) {
         frame
     } else {
         Bytes::copy_from_slice(&frame)
     }
 }
 
-/// Waits for what belongs to a connection, for as long as a connection may be idle.
-async fn within<T>(
-    idle: Option<Duration>,
+/// Sleeps until a deadline, or for ever without one.
+async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Fails if the future takes longer than a connection may be idle.
+async fn with_idle_timeout<T>(
+    idle_timeout: Option<Duration>,
     awaited: impl Future<Output = T>,
 ) -> Result<T, CloseReason> {
-    match idle {
+    match idle_timeout {
         None => Ok(awaited.await),
         Some(limit) => tokio::time::timeout(limit, awaited)
             .await

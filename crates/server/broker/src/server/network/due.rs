@@ -43,7 +43,7 @@ impl DueReplies {
         }
     }
 
-    /// A request takes its place. `now` is when its first phase ended.
+    /// Queues the reply of a request. `now` is when its first phase ended.
     pub(super) fn push(
         &mut self,
         (request_info, lease): (RequestInfo, Option<Lease>),
@@ -80,12 +80,12 @@ impl DueReplies {
         self.replies.is_empty()
     }
 
-    /// Of all requests together.
+    /// Returns the total size of the requests whose replies are due.
     pub(super) fn request_bytes(&self) -> usize {
         self.replies.iter().map(DueReply::request_bytes).sum()
     }
 
-    /// Completes with the reply at the front of the line; there must be one. Dropping this loses nothing.
+    /// Waits for the oldest reply; there must be one. It is safe to cancel.
     pub(super) async fn next(&mut self) -> (ResponseInfo, Response) {
         let next = match self
             .replies

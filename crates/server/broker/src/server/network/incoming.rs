@@ -1,6 +1,6 @@
-//! Requests on their way in: when the next one may begin, and how long it may take.
+//! Reads requests from a socket, within limits on their memory and on the time they take to arrive.
 //!
-//! One that has begun must come in whole in good time, for as long as it is the client who is slow.
+//! Only time in which the broker waits for the client counts against a request.
 use super::{
     closed::CloseReason,
     frames::{Error, Frames},
@@ -18,46 +18,50 @@ use std::{
 };
 use tokio::io::AsyncReadExt;
 
-/// Time for a request to come in whole once it has begun, and the least bytes in a second that prolong it for long ones. By
-/// then the client's own timeout (`request.timeout.ms`, 30 s) is over.
-const REQUEST_TIME: Duration = Duration::from_secs(60);
+/// A request must arrive within this time after its first byte, plus a second for each
+/// `MIN_BYTES_PER_SECOND` of its size. By then the client's own timeout (`request.timeout.ms`, 30
+/// s) is over.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const MIN_BYTES_PER_SECOND: usize = 16 << 10;
 
 /// What one socket brings, from its bytes to whole requests.
 pub(super) struct Incoming {
     frames: Frames,
-    longest: usize,
-    /// `None` where it has no bound.
+    max_request_bytes: usize,
+    /// The memory that the requests of all connections share. `None` if it is unlimited.
     memory: Option<Arc<RequestMemory>>,
-    /// Of the request that is coming in.
+    /// The share of that memory for the request that is arriving.
     lease: Option<Lease>,
-    /// When that began.
+    /// When that request began to arrive.
     begun: Option<Instant>,
-    time: Duration,
+    timeout: Duration,
 }
 
 impl Incoming {
-    /// Requests may be so long, and each has `idle` or [`REQUEST_TIME`], whichever is less.
+    /// Each request has `idle` or [`REQUEST_TIMEOUT`] to arrive, whichever is less.
     pub(super) fn new(
-        longest: usize,
+        max_request_bytes: usize,
         memory: Option<Arc<RequestMemory>>,
         idle: Option<Duration>,
     ) -> Self {
-        let time = idle.map_or(REQUEST_TIME, |idle| idle.min(REQUEST_TIME));
+        let timeout = idle.map_or(REQUEST_TIMEOUT, |idle| idle.min(REQUEST_TIMEOUT));
         Self {
-            frames: Frames::new(longest),
-            longest,
+            frames: Frames::new(max_request_bytes),
+            max_request_bytes,
             memory,
             lease: None,
             begun: None,
-            time,
+            timeout,
         }
     }
 
     /// Lowers the length that requests may have, or restores it.
-    pub(super) fn restrict(&mut self, longest: Option<usize>) {
-        self.frames
-            .set_limit(longest.map_or(self.longest, |longest| longest.min(self.longest)));
+    pub(super) fn restrict(&mut self, max_request_bytes: Option<usize>) {
+        self.frames.set_limit(
+            max_request_bytes.map_or(self.max_request_bytes, |max_request_bytes| {
+                max_request_bytes.min(self.max_request_bytes)
+            }),
+        );
     }
 
     /// The next whole request with its share of the memory, which it keeps until it is answered.
@@ -68,7 +72,8 @@ impl Incoming {
         {
             self.lease = memory.lease(length);
         }
-        if self.must_wait()? {
+
+        if self.awaits_lease()? {
             return Ok(None);
         }
         let Some(frame) = self.frames.next_frame()? else {
@@ -79,16 +84,16 @@ impl Incoming {
     }
 
     /// Whether the next request waits for others to give memory back.
-    pub(super) fn must_wait(&self) -> Result<bool, Error> {
+    pub(super) fn awaits_lease(&self) -> Result<bool, Error> {
         Ok(self.memory.is_some()
             && self.lease.is_none()
             && self.frames.announced_length()?.is_some())
     }
 
-    /// Reads what has arrived and returns how many bytes that is. If the next request [must wait](Self::must_wait), waits for
-    /// that and reads nothing.
+    /// Reads what has arrived and returns how many bytes that is. If the next request [must
+    /// wait](Self::awaits_lease), waits for that and reads nothing.
     pub(super) async fn read(&mut self, stream: &mut Socket) -> Result<usize, CloseReason> {
-        if self.must_wait()?
+        if self.awaits_lease()?
             && let Some(memory) = &self.memory
         {
             memory.wait_for_memory().await;
@@ -101,7 +106,8 @@ impl Incoming {
             let buffer = self.frames.room()?;
             let room = buffer.capacity() - buffer.len();
 
-            // If this does not fill the buffer, the runtime knows that nothing is left, and saves the next read.
+            // If this does not fill the buffer, the runtime knows that nothing is left, and saves
+            // the next read.
             match now_or_never(stream.read_buf(buffer)).await.transpose()? {
                 Some(0) => return Err(CloseReason::ByPeer),
                 Some(count) => {
@@ -109,7 +115,7 @@ impl Incoming {
                     return Ok(count);
                 }
                 None => {
-                    // The socket said so too early, or others are to have their turn.
+                    // The readiness was spurious, or the runtime wants this task to yield.
                     self.frames.release_unused();
                     tokio::task::yield_now().await;
                 }
@@ -122,36 +128,40 @@ impl Incoming {
         self.begun.map_or(Duration::ZERO, |begun| begun.elapsed())
     }
 
-    /// When the request that is coming in must be whole, if there is one. `reads_on` says whether it waits for the client.
-    pub(super) fn must_be_whole_at(
+    /// Returns when the arriving request must be complete. While the broker itself cannot read,
+    /// there is no deadline, and the request's time starts again.
+    pub(super) fn request_deadline(
         &mut self,
         now: Instant,
-        reads_on: bool,
+        can_read: bool,
     ) -> Result<Option<Instant>, Error> {
         if self.frames.is_empty() {
             self.begun = None;
             return Ok(None);
         }
-        if !reads_on {
+        if !can_read {
             self.begun = Some(now);
             return Ok(None);
         }
+
         let length = self.frames.announced_length()?.unwrap_or(0);
-        let longer = Duration::from_secs((length / MIN_BYTES_PER_SECOND) as u64);
-        Ok(Some(*self.begun.get_or_insert(now) + self.time + longer))
+        let time_for_size = Duration::from_secs((length / MIN_BYTES_PER_SECOND) as u64);
+        Ok(Some(
+            *self.begun.get_or_insert(now) + self.timeout + time_for_size,
+        ))
     }
 
-    /// Bytes of memory that it takes.
+    /// Returns the bytes of memory that the buffer takes.
     pub(super) fn size(&self) -> usize {
         self.frames.size()
     }
 
-    /// How much more it will take before more of a long request can be read; nothing for short ones.
+    /// Returns by how much the buffer must grow before more of a long request can be read.
     pub(super) fn growth(&self) -> Result<usize, Error> {
         self.frames.growth()
     }
 
-    /// Gives the buffer back, but for the little that may be in it.
+    /// Gives the buffer back, and keeps only the few bytes that may be in it.
     pub(super) fn release_unused(&mut self) {
         self.frames.release_unused();
     }

@@ -1,8 +1,9 @@
-//! Bytes on their way out: parts in order, written many at a time and never joined.
+//! Writes replies to a socket, with vectored writes and without joining their parts.
 //!
-//! Records that lie in a file are read when the socket can take them, a piece at a time, into a buffer that the next
-//! connection uses again. What the socket does not take after all is forgotten and read once more, so an answer that waits
-//! for its reader holds no records. Without TLS, records that need no check go from the page cache to the socket by `sendfile`.
+//! Records that lie in a file are read when the socket can take them, a piece at a time, into a
+//! buffer that the next connection uses again. What the socket does not take after all is forgotten
+//! and read once more, so an answer that waits for its reader holds no records. Without TLS,
+//! records that need no check go from the page cache to the socket by `sendfile`.
 use super::socket::Socket;
 use crate::{api::request::Part, context::read_threads::on_read_thread};
 use bytes::Buf;
@@ -19,14 +20,16 @@ use storage::fs::cached_only;
 use tokio::io::{AsyncWriteExt, Interest};
 
 /// Segments handed to one system call.
-const SLICES: usize = 64;
-/// Most bytes read from a file at once.
+const MAX_SLICES: usize = 64;
+/// Bounds on the bytes that are read from a file at once.
 const MAX_READ_BYTES: usize = 256 << 10;
 const MIN_READ_BYTES: usize = 32 << 10;
-/// Where a piece begins in its buffer. rustls copies it to five bytes behind the start of a page, and AMD's Zen 3 copies many times more
-/// slowly if the source lies just before that place in another page.
-const PIECE_AT: usize = 2 << 10;
-/// Of a short answer: the room that its buffer had to spare, and places in lists.
+/// Where a piece begins in its buffer. rustls copies it to five bytes after the start of a page,
+/// and AMD's Zen 3 copies many times more slowly if the source lies just before that position in
+/// another page.
+const PIECE_OFFSET: usize = 2 << 10;
+/// The estimated extra memory of a part: the spare capacity of its buffer, and its entries in
+/// lists.
 const PART_OVERHEAD: usize = 512;
 /// Buffers that a thread keeps for the next piece.
 const SPARE_BUFFERS: usize = 2;
@@ -34,11 +37,12 @@ const SPARE_BUFFERS: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Outbox {
     parts: VecDeque<Part>,
-    /// Of all parts in memory together.
+    /// Total bytes of the parts in memory.
     size: usize,
+    /// Number of parts that are ranges of files.
     files: usize,
-    /// What the socket is likely to take.
-    piece: usize,
+    /// Bytes to read from a file next, which is an estimate of what the socket will take.
+    piece_size: usize,
     verifies_every_read: bool,
 }
 
@@ -49,7 +53,7 @@ impl Outbox {
             parts: VecDeque::new(),
             size: 0,
             files: 0,
-            piece: MAX_READ_BYTES,
+            piece_size: MAX_READ_BYTES,
             verifies_every_read,
         }
     }
@@ -65,9 +69,9 @@ impl Outbox {
         }
     }
 
-    /// Gives back the places of a long queue that is over.
+    /// Frees the capacity that a long queue has left.
     pub(crate) fn shrink(&mut self) {
-        self.parts.shrink_to(SLICES);
+        self.parts.shrink_to(MAX_SLICES);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -104,21 +108,24 @@ impl Outbox {
     }
 
     async fn write_memory_to(&mut self, stream: &mut Socket) -> io::Result<usize> {
-        let mut slices = [IoSlice::new(&[]); SLICES];
+        let mut slices = [IoSlice::new(&[]); MAX_SLICES];
         let segments = self.parts.iter().map_while(|part| match part {
             Part::Memory(segment) => Some(segment),
             Part::File(_) => None,
         });
+
         let mut count = 0;
         for (slice, segment) in slices.iter_mut().zip(segments) {
             *slice = IoSlice::new(segment);
             count += 1;
         }
+
         let written = stream.write_vectored(&slices[..count]).await?;
         self.advance(written);
         Ok(written)
     }
 
+    /// Removes the written bytes from the parts in memory at the front.
     fn advance(&mut self, mut written: usize) {
         self.size -= written;
         while let Some(Part::Memory(front)) = self.parts.front_mut() {
@@ -131,16 +138,14 @@ impl Outbox {
         }
     }
 
-    /// Returns `None` if the records must be read.
+    /// Sends the records at the front by `sendfile`. Returns `None` if they must be read instead.
     async fn send_file_to(&mut self, stream: &Socket) -> io::Result<Option<usize>> {
-        let (
-            Socket {
-                stream: Stream::Tcp(socket),
-                tls: None,
-            },
-            Some(Part::File(records)),
-            false,
-        ) = (stream, self.parts.front_mut(), self.verifies_every_read)
+        // Encryption and verification both need the bytes in this process.
+        if stream.tls.is_some() || self.verifies_every_read {
+            return Ok(None);
+        }
+        let (Stream::Tcp(socket), Some(Part::File(records))) =
+            (&stream.stream, self.parts.front_mut())
         else {
             return Ok(None);
         };
@@ -157,6 +162,7 @@ impl Outbox {
         Ok(sent)
     }
 
+    /// Reads a piece of the file at the front, and writes as much of it as the socket takes.
     async fn write_piece_to(&mut self, stream: &mut Socket) -> io::Result<usize> {
         loop {
             // Nothing is read before it can be written.
@@ -165,14 +171,14 @@ impl Outbox {
                 return Ok(0);
             };
 
-            let wanted = records.len().min(self.piece);
+            let wanted = records.len().min(self.piece_size);
             let mut buffer = take_buffer();
-            let read = match cached_only(|| records.read(&mut buffer[PIECE_AT..][..wanted])) {
+            let read = match cached_only(|| records.read(&mut buffer[PIECE_OFFSET..][..wanted])) {
                 Some(read) => read,
                 None => {
                     // Only the disk has it, and this thread has others to serve.
                     let reading = move || {
-                        let read = records.read(&mut buffer[PIECE_AT..][..wanted]);
+                        let read = records.read(&mut buffer[PIECE_OFFSET..][..wanted]);
                         (records, buffer, read)
                     };
                     let read;
@@ -182,10 +188,11 @@ impl Outbox {
             };
 
             let count = read.map_err(io::Error::other)?;
-            let written = now_or_never(stream.write(&buffer[PIECE_AT..][..count]))
+            let written = now_or_never(stream.write(&buffer[PIECE_OFFSET..][..count]))
                 .await
                 .transpose()?;
             give_back(buffer);
+
             records.unread(count - written.unwrap_or(0));
             if records.is_empty() {
                 self.files -= 1;
@@ -195,21 +202,22 @@ impl Outbox {
 
             if let Some(written) = written {
                 let likely = if written == count {
-                    self.piece * 2
+                    self.piece_size * 2
                 } else {
                     written
                 };
-                self.piece = likely.clamp(MIN_READ_BYTES, MAX_READ_BYTES);
+                self.piece_size = likely.clamp(MIN_READ_BYTES, MAX_READ_BYTES);
                 return Ok(written);
             }
 
-            // The runtime may want others to have their turn, and then the socket says that it is ready.
+            // The runtime refuses the write if it wants this task to yield, although the socket is
+            // ready.
             tokio::task::yield_now().await;
         }
     }
 }
 
-/// What a future gives at once.
+/// Polls a future once, and returns its output if it is ready.
 pub(super) async fn now_or_never<T>(future: impl Future<Output = T>) -> Option<T> {
     let mut future = pin!(future);
     poll_fn(|context| match future.as_mut().poll(context) {
@@ -226,7 +234,7 @@ thread_local! {
 fn take_buffer() -> Vec<u8> {
     SPARE
         .with_borrow_mut(Vec::pop)
-        .unwrap_or_else(|| vec![0; PIECE_AT + MAX_READ_BYTES])
+        .unwrap_or_else(|| vec![0; PIECE_OFFSET + MAX_READ_BYTES])
 }
 
 fn give_back(buffer: Vec<u8>) {

@@ -1,7 +1,7 @@
 //! How a connection learns its principal: by the TLS handshake, and then by SASL.
 //!
-//! Each outcome is counted and written to the audit log. A connection that sends nothing is neither: load balancers and
-//! controllers open such connections to see whether the broker lives.
+//! Each outcome is counted and written to the audit log. A connection that sends nothing is
+//! neither: load balancers and controllers open such connections to see whether the broker lives.
 use super::{CloseReason, Connection, Part, Socket};
 use crate::{
     context::{
@@ -29,7 +29,8 @@ use tokio::{
     time::timeout,
 };
 
-/// How long a refused client may go on sending. Closing a socket with unread bytes would reset it, and the alert could be lost.
+/// How long a refused client may go on sending. Closing a socket with unread bytes would reset it,
+/// and the alert could be lost.
 const LINGER: Duration = Duration::from_secs(1);
 /// The first two bytes of a TLS handshake.
 const TLS_HANDSHAKE: usize = 0x1603;
@@ -51,7 +52,8 @@ impl Connection<'_> {
         }
         if let Some(mechanisms) = listener.mechanisms() {
             self.incoming.restrict(Some(mechanisms.max_request_size));
-            self.authenticated_by = Some(Instant::now() + listener.timeout.min(transport::FOREVER));
+            self.authentication_deadline =
+                Some(Instant::now() + listener.timeout.min(transport::FOREVER));
             self.sasl = Some(Box::new(SaslSession::new(listener)));
         }
         self.now = Instant::now();
@@ -112,7 +114,7 @@ impl Connection<'_> {
         frame: Bytes,
     ) -> Result<(), CloseReason> {
         self.answer_all_due().await?;
-        self.held.set(self.memory() + frame.len());
+        self.reservation.set(self.memory() + frame.len());
         let session = self
             .sasl
             .as_mut()
@@ -127,9 +129,9 @@ impl Connection<'_> {
         self.now = Instant::now();
 
         let deadline = self
-            .authenticated_by
+            .authentication_deadline
             .unwrap_or(self.now + time.min(transport::FOREVER));
-        self.authenticated_by = (!is_authenticated).then_some(deadline);
+        self.authentication_deadline = (!is_authenticated).then_some(deadline);
 
         let outcome = match progress {
             Progress::Continues => Ok(()),
@@ -157,7 +159,8 @@ impl Connection<'_> {
         outcome
     }
 
-    /// Reports the end of a connection that has begun to authenticate, or has tried TLS on a listener without it.
+    /// Reports the end of a connection that has begun to authenticate, or has tried TLS on a
+    /// listener without it.
     pub(super) fn report_unfinished(&self, reason: &CloseReason, socket: &Socket) {
         let mechanism = self
             .sasl
@@ -169,7 +172,7 @@ impl Connection<'_> {
             {
                 self.report_failure("", TLS, "the client uses TLS, and this listener does not");
             }
-            CloseReason::Frame(_) if self.authenticated_by.is_some() => {
+            CloseReason::Frame(_) if self.authentication_deadline.is_some() => {
                 self.report_failure(
                     "",
                     mechanism,
