@@ -102,17 +102,17 @@ impl BatchWriter {
                 error.message.as_deref().unwrap_or(error.code.message()),
             )
         })?;
-        let appended = partition.append(Append::new(
-            batch.into_bytes(),
-            partition.leader_epoch(),
-            now_ms,
-        ));
-        let appended =
-            appended.map_err(|error| WriteError::new(storage_error_code(&error), error))?;
+
+        let append = Append::new(batch.into_bytes(), partition.leader_epoch(), now_ms);
+        let appended = partition
+            .append(append)
+            .map_err(|error| WriteError::new(storage_error_code(&error), error))?;
+
         let committed = partition.committed(appended.last_offset.next()).await;
         Ok(committed.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))?)
     }
 
+    /// Sends the batch to the other broker that leads the partition.
     async fn produce(&self, name: &str, index: i32, records: Bytes) -> Result<(), WriteError> {
         let image = self.node.image();
         let topic = image
@@ -124,6 +124,7 @@ impl BatchWriter {
         let leader = leader
             .filter(|leader| *leader != self.node.node_id)
             .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+
         let partition_data = vec![PartitionProduceData {
             index,
             records: Some(records.into()),
@@ -139,6 +140,7 @@ impl BatchWriter {
             timeout_ms: TIMEOUT_MS.into(),
             topic_data,
         };
+
         let response = self.other_brokers.send(leader, &request).await;
         let response =
             response.map_err(|error| WriteError::new(ErrorCode::NETWORK_EXCEPTION, error))?;
@@ -146,17 +148,14 @@ impl BatchWriter {
             .responses
             .iter()
             .flat_map(|topic| &topic.partition_responses)
-            .next();
+            .next()
+            .ok_or(ErrorCode::NETWORK_EXCEPTION)?;
 
-        match result.map(|result| {
-            (
-                ErrorCode(result.error_code),
-                result.error_message.as_deref(),
-            )
-        }) {
-            Some((ErrorCode::NONE, _)) => Ok(()),
-            Some((code, message)) => Err(WriteError::new(code, message.unwrap_or(code.message()))),
-            None => Err(ErrorCode::NETWORK_EXCEPTION.into()),
+        let code = ErrorCode(result.error_code);
+        if code == ErrorCode::NONE {
+            return Ok(());
         }
+        let message = result.error_message.as_deref().unwrap_or(code.message());
+        Err(WriteError::new(code, message))
     }
 }

@@ -1,10 +1,11 @@
-//! Has the disk read what a connection's next fetches will need, while the last one is answered.
+//! Reads ahead from the disk for a connection's next fetches, while the last response is sent.
 use host::threads::Threads;
 use parking_lot::Mutex;
 use storage::{FileRecords, ReadAhead, ReadAheadStep};
 use tokio::task::JoinHandle;
 
-/// Most bytes that are read ahead for all partitions of a fetch together. They must stay in the page cache until they are fetched.
+/// Maximum bytes that are read ahead for all partitions of a fetch together. They must stay in the
+/// page cache until they are fetched.
 const MAX_BYTES: usize = 128 << 20;
 
 /// The read-ahead of one connection. It takes one thread at a time.
@@ -33,7 +34,8 @@ impl ColdReads {
         }
     }
 
-    /// Takes note of the records in a response to a fetch of so many partitions.
+    /// Starts to read what follows the records of a response. `partitions` is the number of
+    /// partitions that share the budget.
     pub(crate) fn advance<'a>(
         &self,
         response: impl Iterator<Item = &'a FileRecords>,

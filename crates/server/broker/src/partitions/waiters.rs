@@ -1,8 +1,10 @@
-//! Who waits for changes of partitions: fetches, and coordinators for their own partition.
+//! Wakes those who wait for a partition to change: fetches, and coordinators for their own
+//! partition.
 //!
-//! A waiter is woken at most once per registration, and learns which of its partitions have changed. So a fetch of many
-//! partitions need not look at the others again. Registrations of waiters that have gone are swept when the list grows, so a
-//! partition that never changes holds a bounded number.
+//! A waiter is woken at most once per registration, and learns which of its partitions have
+//! changed. So a fetch of many partitions need not look at the others again. Registrations of
+//! waiters that have gone are swept when the list grows, so a partition that never changes holds a
+//! bounded number.
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
@@ -15,8 +17,8 @@ pub(crate) struct Waiter {
 }
 
 impl Waiter {
-    /// Waits until it is woken. Returns the numbers of the partitions that have changed since the last call; a number may
-    /// be there twice.
+    /// Waits until it is woken. Returns the numbers of the partitions that have changed since the
+    /// last call; a number may be there twice.
     pub(crate) async fn changed(&self) -> Vec<usize> {
         self.woken.notified().await;
         self.take_changed()
@@ -43,8 +45,8 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    /// Registers `waiter` for the next change. The caller must look once more after registering, so that a
-    /// change in between is not missed.
+    /// Registers `waiter` for the next change. The caller must look once more after registering, so
+    /// that a change in between is not missed.
     pub(crate) fn register(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         if waiting.len() == waiting.capacity() {
@@ -57,7 +59,7 @@ impl Waiters {
         waiting.push((Arc::downgrade(waiter), number));
     }
 
-    /// Tells all waiters that there is something to look at when they are awake. They stay registered.
+    /// Marks the partition as changed for all waiters, without waking them. They stay registered.
     pub(crate) fn mark_all(&self) {
         for (waiter, number) in &*self.waiting.lock() {
             if let Some(waiter) = waiter.upgrade() {
@@ -66,6 +68,7 @@ impl Waiters {
         }
     }
 
+    /// Marks the partition as changed, wakes all waiters, and ends their registrations.
     pub(crate) fn wake_all(&self) {
         let woken = std::mem::take(&mut *self.waiting.lock());
         for (waiter, number) in woken {

@@ -1,0 +1,174 @@
+//! What the leader of a partition knows of its followers, and learns from their fetches.
+use super::Partition;
+use crate::partitions::{log_ends::WholeLog, waiters::Waiter};
+use ::metadata::MetadataImage;
+use base::{BrokerEpoch, NodeId, Offset};
+use protocol::ErrorCode;
+use replication::{EpochEnd, FetchPosition, InSyncReplica, Mismatch, Progress, Registration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Instant,
+};
+
+impl Partition {
+    /// Records that a follower has everything before the position that it fetches from. Returns
+    /// where its log diverges from this one, if it does.
+    ///
+    /// `request` numbers the follower's requests in the order of their arrival.
+    pub(crate) fn fetched(
+        &self,
+        (follower, request): (InSyncReplica, u64),
+        position: &FetchPosition,
+        image: &MetadataImage,
+    ) -> Result<Option<EpochEnd>, ErrorCode> {
+        let registration = |id| {
+            let broker = image.broker(id)?;
+            Some(Registration {
+                epoch: broker.epoch,
+                is_active: broker.is_active(),
+            })
+        };
+
+        if follower.epoch != BrokerEpoch::NONE
+            && registration(follower.broker).is_some_and(|known| follower.epoch < known.epoch)
+        {
+            // The follower sent this request before it restarted, and may have lost records since.
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+
+        let mut position_check = Ok(());
+        let mut has_new_log_start = false;
+        let leads = self.update(|leader| {
+            let is_replica = leader.partition().replicas.contains(&follower.broker);
+            let fetch = match is_replica {
+                true => leader.accept(follower, position, &WholeLog(&self.log)),
+                // It may know of a reassignment that is not known here yet.
+                false => Err(Mismatch::UnknownLeaderEpoch),
+            };
+
+            match fetch {
+                Ok(fetch) => {
+                    let start = leader.log_start_of(follower.broker);
+                    let progress =
+                        leader.fetched(&fetch.in_request(request), &registration, Instant::now());
+                    has_new_log_start = leader.log_start_of(follower.broker) != start;
+                    progress
+                }
+                Err(mismatch) => {
+                    position_check = Err(mismatch);
+                    Progress::default()
+                }
+            }
+        });
+
+        if has_new_log_start {
+            // DeleteRecords waits for the log start offsets of the followers.
+            self.waiters.wake_all();
+        }
+
+        match position_check {
+            _ if !leads => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            Ok(()) => Ok(None),
+            Err(Mismatch::Diverging(end)) => Ok(Some(end)),
+            Err(Mismatch::FencedLeaderEpoch) => Err(ErrorCode::FENCED_LEADER_EPOCH),
+            Err(Mismatch::UnknownLeaderEpoch) => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+            Err(Mismatch::OffsetOutOfRange) => Err(ErrorCode::OFFSET_OUT_OF_RANGE),
+        }
+    }
+
+    /// Like [`Self::watch`], for a follower, which waits for the log end offset.
+    pub(crate) fn watch_end(&self, waiter: &Arc<Waiter>, number: usize) {
+        self.followers.register(waiter, number);
+    }
+
+    /// Whether there are other replicas.
+    pub(crate) fn has_followers(&self) -> bool {
+        self.has_followers.load(Relaxed)
+    }
+
+    /// Proposes to remove followers from the in-sync replicas that have lagged for too long.
+    pub(crate) fn check_followers(&self, now: Instant) {
+        if self.has_followers() {
+            self.update(|leader| leader.tick(now));
+        }
+    }
+
+    pub(crate) fn is_in_sync(&self, replica: NodeId) -> bool {
+        self.leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.partition().isr.contains(&replica))
+    }
+
+    /// Whether another replica could lead at once.
+    pub(crate) fn has_others_in_sync(&self) -> bool {
+        self.leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.partition().isr.len() > 1)
+    }
+
+    /// Whether every other replica that could lead has fetched from this one since that time.
+    pub(crate) fn all_fetched_since(&self, time: Instant) -> bool {
+        self.leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.all_fetched_since(time))
+    }
+
+    /// The offset below which no live replica has records any more. `None` while one has not said
+    /// that, or another broker leads.
+    pub(crate) fn low_watermark(&self, image: &MetadataImage) -> Option<Offset> {
+        let is_alive = |id| image.broker(id).is_some_and(|broker| !broker.fenced);
+        self.leader
+            .lock()
+            .as_ref()?
+            .low_watermark(self.log.earliest_offset(), is_alive)
+    }
+
+    pub(crate) fn set_throttled(&self, is_throttled: bool) {
+        self.is_throttled.store(is_throttled, Relaxed);
+    }
+
+    /// Whether the throttle limits what a follower gets. It never does for one that producers wait
+    /// for.
+    pub(crate) fn throttles(&self, follower: NodeId) -> bool {
+        self.is_throttled.load(Relaxed)
+            && self
+                .leader
+                .lock()
+                .as_ref()
+                .is_some_and(|leader| !leader.waits_for(follower))
+    }
+
+    /// Another replica in this rack that a consumer should read from at an offset. `None` if the
+    /// leader is as near (KIP-392).
+    pub(crate) fn nearest(
+        &self,
+        rack: &str,
+        offset: Offset,
+        image: &MetadataImage,
+    ) -> Option<NodeId> {
+        // Only the leader reads from the tier, and a follower may have deleted whatever is there.
+        if self.remote().is_some_and(|remote| {
+            remote
+                .manifest()
+                .is_none_or(|manifest| offset < manifest.end)
+        }) {
+            return None;
+        }
+
+        let is_in_rack = |id: NodeId| {
+            image
+                .broker(id)
+                .is_some_and(|broker| broker.is_active() && broker.rack.as_deref() == Some(rack))
+        };
+        let leader = self.leader.lock();
+        let leader = leader.as_ref().filter(|leader| !is_in_rack(leader.me()))?;
+
+        // The most advanced replica wins, and among equals the lowest id.
+        let near = leader.readable_at(offset).filter(|(id, _)| is_in_rack(*id));
+        near.max_by_key(|(id, end)| (*end, std::cmp::Reverse(*id)))
+            .map(|(id, _)| id)
+    }
+}
