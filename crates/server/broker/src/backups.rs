@@ -1,9 +1,12 @@
 //! Makes restore points while the cluster runs.
 //!
-//! The [`coordinator`] has each [`participant`] hold its high watermarks, and releases them when the last one has. So there is a moment at which
-//! all had the offsets that go into the point. Whatever was written because of a commit is in the point only together with that commit.
+//! The [`coordinator`] makes each [`participant`] freeze its high watermarks, which is called a
+//! hold. It releases them only when all participants hold. So there is one moment at which all
+//! partitions had the offsets that go into the point: a record that was written because of another
+//! one is in the point only together with that one.
 //!
-//! Everything here runs on a thread of its own, which exists only if backups are on. The crate `backup` has the objects in the bucket.
+//! Everything here runs on a thread of its own, which exists only if backups are on. The crate
+//! `backup` has the objects in the bucket.
 mod coordinator;
 mod messages;
 mod participant;
@@ -16,7 +19,7 @@ use crate::{
     context::{NodeContext, error::StartError},
     partitions::topics::Topics,
 };
-use backup::{Error, Point, Repository};
+use backup::{Point, Repository};
 use host::threads::TaskThread;
 use messages::{Inbox, Request};
 use parking_lot::Mutex;
@@ -26,7 +29,8 @@ use telemetry::{Encoder, Kind};
 
 /// How long a start waits for the bucket. An outage must not keep a broker down.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
-/// A cluster without topics has nothing to serve, so it insists on its bucket.
+/// The same for a cluster without topics. That has nothing to serve, so its start fails without the
+/// bucket.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What handlers see of backups.
@@ -38,7 +42,7 @@ pub(crate) struct Backups {
     thread: Mutex<Option<TaskThread>>,
 }
 
-/// A bucket that was not refused.
+/// A bucket that has passed the checks at the start, or could not be reached for them.
 pub(crate) struct BackupTarget {
     repository: Repository,
     newest: Option<Point>,
@@ -50,6 +54,7 @@ impl BackupTarget {
         let NodeContext { host, config, .. } = node;
         backup::check_plan(&*host.files, config, &node.image())
             .map_err(|why| identity::unusable(&config.metadata_log_dir(), why))?;
+
         let Some(url) = config
             .backup()
             .mainstem_backup_url
@@ -58,27 +63,22 @@ impl BackupTarget {
             return Ok(None);
         };
 
-        let repository = Repository::new(
-            tier::open_store(&url, &config.properties, host).map_err(refusal)?,
-            node.image().timeline(),
-        );
+        let store = tier::open_store(&url, &config.properties, host).map_err(refusal)?;
+        let repository = Repository::new(store, node.image().timeline());
         let newest = async {
             repository.claim(&node.cluster_id).await?;
             repository
                 .first_intact(&mut repository.numbers().await?.into_iter().rev())
                 .await
         };
+
         let is_empty = node.image().topic_count() == 0;
-        let outage = match tokio::time::timeout(
-            if is_empty {
-                FIRST_TIMEOUT
-            } else {
-                START_TIMEOUT
-            },
-            newest,
-        )
-        .await
-        {
+        let timeout = if is_empty {
+            FIRST_TIMEOUT
+        } else {
+            START_TIMEOUT
+        };
+        let outage = match tokio::time::timeout(timeout, newest).await {
             Ok(Ok(newest)) => return Ok(Some(Self { repository, newest })),
             Ok(Err(error)) if error.is_refusal() => return Err(refusal(error.to_string())),
             Ok(Err(error)) => error.to_string(),
@@ -107,10 +107,11 @@ impl BackupTarget {
         topics: &Arc<Topics>,
     ) -> Result<Backups, StartError> {
         let Self { repository, newest } = self;
-        let checked = newest
-            .iter()
-            .try_for_each(|point| repository.check_lineage(point, &node.image()));
-        checked.map_err(|error: Error| refusal(error.to_string()))?;
+        if let Some(point) = &newest {
+            repository
+                .check_lineage(point, &node.image())
+                .map_err(|error| refusal(error.to_string()))?;
+        }
 
         let thread = node
             .host
@@ -122,6 +123,7 @@ impl BackupTarget {
             node.now_ms(),
             newest,
         )));
+
         let (inbox, calls) = Inbox::new();
         thread.spawn(Box::pin(participant::run(
             node.clone(),
@@ -148,9 +150,8 @@ impl BackupTarget {
 impl Backups {
     /// Returns the value for a key that the coordinator has sent.
     pub(crate) async fn answer(&self, key: &str) -> Option<String> {
-        Some(messages::encode_response(
-            self.inbox.call(Request::parse(key)?).await,
-        ))
+        let response = self.inbox.call(Request::parse(key)?).await;
+        Some(messages::encode_response(response))
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
@@ -165,7 +166,7 @@ impl Backups {
         }
     }
 
-    /// Drops the attempt that is under way. Nobody waits for a folder that hangs.
+    /// Drops the running attempt without waiting, because the bucket or folder may hang.
     pub(crate) fn stop(&self) {
         if let Some(thread) = self.thread.lock().take() {
             thread.abandon();

@@ -1,4 +1,5 @@
-//! The partitions that have a replica here: leading, following, validation of batches, retention and compaction.
+//! The partitions that have a replica here: leading, following, validation of batches, retention
+//! and compaction.
 pub(crate) mod batch_writer;
 pub(crate) mod cleaning;
 pub(crate) mod cold_reads;
@@ -13,8 +14,8 @@ mod live_settings;
 mod log_ends;
 mod lost_records;
 pub(crate) mod maintenance;
-pub(crate) mod pace;
 pub(crate) mod partition;
+pub(crate) mod rate_limiter;
 pub(crate) mod refused_batches;
 pub(crate) mod replicas;
 pub(crate) mod replication_state;

@@ -1,9 +1,10 @@
 //! Leads the brokers through a restore point, and lets old ones expire.
 //!
-//! The unfenced broker with the lowest id does that. If two believe so, the bucket takes the point of only one. The others just look at the
-//! bucket, so that somebody notices when no points come.
+//! The coordinator is the unfenced broker with the lowest id. If two brokers believe that they are,
+//! the bucket accepts the point of only one. The other brokers only read the bucket, so that they
+//! can report when no new points appear.
 use super::{
-    messages::{self, Inbox, Request, Response, Step},
+    messages::{self, Command, Inbox, LeaderState, Request, Response},
     status::Status,
 };
 use crate::{cluster::other_brokers::OtherBrokers, context::NodeContext};
@@ -26,9 +27,12 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// Longest pause after uploads have failed slowly.
 const MAX_PAUSE: Duration = Duration::from_secs(120);
-/// An expiry lists all objects, so there are only this many in the time of the retention.
+/// Each expiry lists all objects, so only this many run in one retention period.
 const EXPIRIES_PER_RETENTION: u32 = 100;
 const MAX_EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
+/// A deletion horizon that lets tiered storage delete nothing, because it is unknown what restore
+/// points need.
+const KEEP_EVERYTHING: i64 = i64::MIN;
 
 struct Coordinator {
     node: Arc<NodeContext>,
@@ -69,9 +73,11 @@ pub(super) async fn run(
         let begun = Instant::now();
         let failure = coordinator.round().await.err();
         let pinned = std::mem::take(&mut coordinator.pinned);
+
         let pause = match failure {
-            // Retention and the cleaner get their turn, however long an upload takes.
+            // Retention and the cleaner need time without pins, however long an upload takes.
             None => interval.saturating_sub(begun.elapsed()).max(interval / 4),
+            // Repeated failures must not keep the logs pinned most of the time either.
             Some(_) if backoff > FIRST_BACKOFF => backoff.min(interval).max(pinned.min(MAX_PAUSE)),
             Some(_) => backoff.min(interval),
         };
@@ -80,6 +86,7 @@ pub(super) async fn run(
         } else {
             FIRST_BACKOFF
         };
+
         coordinator.status.lock().note_attempt(begun, failure);
         tokio::time::sleep(pause).await;
     }
@@ -88,9 +95,10 @@ pub(super) async fn run(
 impl Coordinator {
     async fn round(&mut self) -> Result<(), Error> {
         let number = self
-            .survey()
+            .inspect_bucket()
             .await
-            .inspect_err(|_| self.node.set_backup_horizon_ms(i64::MIN))?;
+            .inspect_err(|_| self.node.set_backup_horizon_ms(KEEP_EVERYTHING))?;
+
         let image = self.node.image();
         let coordinator = self.node.node_id;
         if messages::coordinator(&image) != Some(coordinator) {
@@ -100,16 +108,20 @@ impl Coordinator {
 
         let brokers: Vec<_> = image.live_brokers().map(|broker| broker.id).collect();
         let request = Request {
-            step: Step::Cancel,
+            command: Command::Prepare,
             coordinator,
             point: number,
             attempt: rand::random(),
         };
+
         let begun = Instant::now();
         let point = self.make_point(&brokers, request).await;
         self.pinned = begun.elapsed();
         if point.is_err() {
-            let _ = self.ask(&brokers, request).await;
+            // A participant that misses this gives up by its own timeout.
+            let _ = self
+                .broadcast(&brokers, request.with(Command::Cancel))
+                .await;
         }
 
         let point = point?;
@@ -125,8 +137,9 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Looks at the bucket, and returns the number of the next point.
-    async fn survey(&mut self) -> Result<u64, Error> {
+    /// Checks the bucket, updates the status and the deletion horizon, and returns the number of
+    /// the next point.
+    async fn inspect_bucket(&mut self) -> Result<u64, Error> {
         let repository = &self.repository;
         let image = self.node.image();
         if !self.has_claimed {
@@ -139,50 +152,42 @@ impl Coordinator {
         let newest = repository
             .first_intact(&mut numbers.iter().rev().copied())
             .await?;
-        newest
-            .iter()
-            .try_for_each(|point| repository.check_lineage(point, &image))?;
+        if let Some(point) = &newest {
+            repository.check_lineage(point, &image)?;
+        }
 
         let oldest = repository
             .first_intact(&mut numbers.iter().copied())
             .await?;
         self.node
-            .set_backup_horizon_ms(oldest.map_or(i64::MIN, |point| point.time_ms));
+            .set_backup_horizon_ms(oldest.map_or(KEEP_EVERYTHING, |point| point.time_ms));
 
         let damaged_objects = repository.damaged_objects().await?.len();
         let mut status = self.status.lock();
-        (status.newest, status.points, status.damaged_objects) =
-            (newest, numbers.len(), damaged_objects);
+        status.newest = newest;
+        status.points = numbers.len();
+        status.damaged_objects = damaged_objects;
+
         Ok(numbers.last().map_or(1, |last| last + 1))
     }
 
     async fn make_point(&self, brokers: &[NodeId], request: Request) -> Result<Point, Error> {
-        let step = |step| Request { step, ..request };
-        check_leaders(
-            &self.ask(brokers, step(Step::Prepare)).await?,
-            &self.node.image(),
-        )?;
+        // A hold delays all commits, so it is not begun if it would fail anyway.
+        let prepared = self
+            .broadcast(brokers, request.with(Command::Prepare))
+            .await?;
+        check_leaders(&prepared, &self.node.image())?;
 
+        // The metadata of the point is taken while all brokers hold. It is checked only after the
+        // release, to keep the hold short.
         let time_ms = self.node.now_ms();
-        let held = self.ask(brokers, step(Step::Hold)).await?;
+        let held = self.broadcast(brokers, request.with(Command::Hold)).await?;
         let image = self.node.image();
-        self.ask(brokers, step(Step::Release)).await?;
+        self.broadcast(brokers, request.with(Command::Release))
+            .await?;
         check_leaders(&held, &image)?;
 
-        let mut uploading = brokers.to_vec();
-        let mut indexes = Vec::new();
-        while !uploading.is_empty() {
-            for (broker, response) in self
-                .ask(&std::mem::take(&mut uploading), step(Step::Upload))
-                .await?
-            {
-                match ObjectId::parse(&response) {
-                    Some(index) => indexes.push((broker, index)),
-                    None => uploading.push(broker),
-                }
-            }
-        }
-
+        let indexes = self.await_uploads(brokers, request).await?;
         self.repository
             .commit(
                 (request.point, time_ms),
@@ -192,8 +197,33 @@ impl Coordinator {
             .await
     }
 
+    /// Polls the brokers until each has uploaded its logs. Returns the index object of each.
+    async fn await_uploads(
+        &self,
+        brokers: &[NodeId],
+        request: Request,
+    ) -> Result<Vec<(NodeId, ObjectId)>, Error> {
+        let mut uploading = brokers.to_vec();
+        let mut indexes = Vec::new();
+
+        // The loop needs no pause, because a participant waits before it responds without an index.
+        while !uploading.is_empty() {
+            let responses = self
+                .broadcast(&uploading, request.with(Command::Upload))
+                .await?;
+            uploading.clear();
+            for (broker, response) in responses {
+                match ObjectId::parse(&response) {
+                    Some(index) => indexes.push((broker, index)),
+                    None => uploading.push(broker),
+                }
+            }
+        }
+        Ok(indexes)
+    }
+
     /// Sends a request to all these brokers at once. Fails unless all succeed.
-    async fn ask(
+    async fn broadcast(
         &self,
         brokers: &[NodeId],
         request: Request,
@@ -221,10 +251,8 @@ impl Coordinator {
                 others.get(&id).map(from_wire)
             };
             let response = response.unwrap_or_else(|| Err("it does not respond".to_owned()));
-            responses.push((
-                id,
-                response.map_err(|why| Error::NotReady(format!("broker {id}: {why}")))?,
-            ));
+            let value = response.map_err(|why| Error::NotReady(format!("broker {id}: {why}")))?;
+            responses.push((id, value));
         }
         Ok(responses)
     }
@@ -266,13 +294,14 @@ fn check_leaders(responses: &[(NodeId, String)], image: &MetadataImage) -> Resul
     }
 
     let differing = responses.iter().find(|(id, response)| {
-        let (fingerprint, offset) = response.split_once(' ').unwrap_or_default();
-        fingerprint.parse() != Ok(expected.remove(id).unwrap_or(0))
-            || !offset
-                .parse()
-                .is_ok_and(|offset: i64| offset <= image.last_offset().0)
+        let fingerprint = expected.remove(id).unwrap_or(0);
+        let agrees = LeaderState::parse(response).is_some_and(|state| {
+            state.fingerprint == fingerprint && state.metadata_offset <= image.last_offset()
+        });
+        !agrees
     });
 
+    // A broker that is left in `expected` should lead partitions, but was not asked.
     match differing.map(|(id, _)| id).or(expected.keys().next()) {
         Some(id) => Err(Error::NotReady(format!(
             "broker {id} has other metadata, or does not lead all partitions that it should"

@@ -1,42 +1,46 @@
 //! What the coordinator of a restore point and the brokers tell each other.
 //!
-//! Kafka's protocol has no such request. So a request is a key of DescribeConfigs, and the response is its value. A broker that knows no
-//! backups gives no value.
+//! Kafka's protocol has no such request. So a request is a key of DescribeConfigs, and the response
+//! is its value. A broker that knows no backups gives no value.
 use ::metadata::MetadataImage;
-use base::{LeaderEpoch, NodeId, TopicId};
+use base::{LeaderEpoch, NodeId, Offset, TopicId};
 use std::fmt;
 use tokio::sync::{mpsc, oneshot};
 
 /// The first word of a key.
 pub(crate) const BACKUP_REQUEST: &str = "mainstem.backup.request ";
 
+/// What the coordinator asks of a participant. It is sent as its position here, so the order must
+/// not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    /// Opens the connection, and finds what would fail a hold. The response is that of [`Self::Hold`].
+pub(super) enum Command {
+    /// Opens the connection, and finds what would fail a hold. The response is that of
+    /// [`Self::Hold`].
     Prepare,
-    /// The response has the [`fingerprint`] of the broker's partitions, and its metadata offset.
+    /// Freezes the high watermarks. The response is a [`LeaderState`].
     Hold,
     /// Succeeds if the hold has lasted until now.
     Release,
-    /// Begins the upload, or asks about it. The response names the index, or is empty while there is none.
+    /// Begins the upload, or polls it. The response is the id of the index object, or empty while
+    /// the upload runs.
     Upload,
     Cancel,
 }
 
-const STEPS: [Step; 5] = [
-    Step::Prepare,
-    Step::Hold,
-    Step::Release,
-    Step::Upload,
-    Step::Cancel,
+const COMMANDS: [Command; 5] = [
+    Command::Prepare,
+    Command::Hold,
+    Command::Release,
+    Command::Upload,
+    Command::Cancel,
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Request {
-    pub step: Step,
+    pub command: Command,
     pub coordinator: NodeId,
     pub point: u64,
-    /// A random number.
+    /// A random number that tells the attempts at one point apart.
     pub attempt: u64,
 }
 
@@ -49,20 +53,48 @@ impl fmt::Display for Request {
         write!(
             f,
             "{BACKUP_REQUEST}{} {} {} {}",
-            self.step as usize, self.coordinator, self.point, self.attempt
+            self.command as usize, self.coordinator, self.point, self.attempt
         )
     }
 }
 
 impl Request {
+    /// Returns another command of the same attempt.
+    pub(super) fn with(self, command: Command) -> Self {
+        Self { command, ..self }
+    }
+
     pub(super) fn parse(key: &str) -> Option<Self> {
         let mut words = key.strip_prefix(BACKUP_REQUEST)?.split(' ');
         Some(Self {
-            step: *STEPS.get(words.next()?.parse::<usize>().ok()?)?,
+            command: *COMMANDS.get(words.next()?.parse::<usize>().ok()?)?,
             coordinator: NodeId(words.next()?.parse().ok()?),
             point: words.next()?.parse().ok()?,
             attempt: words.next()?.parse().ok()?,
         })
+    }
+}
+
+/// What a broker leads, and how new its metadata is.
+pub(super) struct LeaderState {
+    /// The combined [`fingerprint`] of its partitions.
+    pub fingerprint: u64,
+    pub metadata_offset: Offset,
+}
+
+impl LeaderState {
+    pub(super) fn parse(response: &str) -> Option<Self> {
+        let (fingerprint, offset) = response.split_once(' ')?;
+        Some(Self {
+            fingerprint: fingerprint.parse().ok()?,
+            metadata_offset: Offset(offset.parse().ok()?),
+        })
+    }
+}
+
+impl fmt::Display for LeaderState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.fingerprint, self.metadata_offset)
     }
 }
 
@@ -74,7 +106,11 @@ pub(super) fn parse_response(value: &str) -> Response {
     match value.split_once(' ') {
         Some(("ok", value)) => Ok(value.to_owned()),
         Some(("error", why)) => Err(why.to_owned()),
-        _ => Err("it takes no part; it needs mainstem.backup.url, and brokers need the rights ClusterAction and DescribeConfigs on the cluster".to_owned()),
+        _ => Err(
+            "it takes no part; it needs mainstem.backup.url, and brokers need the rights \
+             ClusterAction and DescribeConfigs on the cluster"
+                .to_owned(),
+        ),
     }
 }
 
@@ -83,7 +119,8 @@ pub(super) fn coordinator(image: &MetadataImage) -> Option<NodeId> {
     image.live_brokers().map(|broker| broker.id).min()
 }
 
-/// Returns a number for a partition in a leader epoch. Combined by XOR, these stand for all that a broker leads.
+/// Returns a number for a partition in a leader epoch. Combined by XOR, these stand for all that a
+/// broker leads.
 pub(super) fn fingerprint(topic: TopicId, index: i32, epoch: LeaderEpoch) -> u64 {
     let (high, low) = topic.0.as_u64_pair();
     let words = [
@@ -91,6 +128,7 @@ pub(super) fn fingerprint(topic: TopicId, index: i32, epoch: LeaderEpoch) -> u64
         low,
         index.cast_unsigned().into(),
         epoch.0.cast_unsigned().into(),
+        // Two more rounds spread the last words over all bits.
         0,
         0,
     ];
@@ -99,7 +137,7 @@ pub(super) fn fingerprint(topic: TopicId, index: i32, epoch: LeaderEpoch) -> u64
     })
 }
 
-/// Leads to the participant of this broker.
+/// Sends requests to the participant of this broker.
 #[derive(Clone, Debug)]
 pub(super) struct Inbox(mpsc::Sender<Call>);
 
@@ -111,7 +149,7 @@ impl Inbox {
 
     pub(super) async fn call(&self, request: Request) -> Response {
         let (sender, response) = oneshot::channel();
-        // Then the sender of the response is dropped, too.
+        // If this fails, `sender` is dropped, which the wait below reports.
         let _ = self.0.send((request, sender)).await;
         response
             .await

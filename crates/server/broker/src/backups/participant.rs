@@ -1,13 +1,15 @@
-//! A broker's part in a restore point: it holds the partitions that it leads, and then uploads them.
+//! A broker's part in a restore point: it holds the partitions that it leads, and then uploads
+//! them.
 //!
-//! It gives up by itself when the coordinator falls silent, so neither a hold nor a pin outlasts an attempt.
+//! It gives up by itself when the coordinator falls silent, so neither a hold nor a pin outlasts an
+//! attempt.
 use super::{
-    messages::{self, Call, Request, Response, Step},
+    messages::{self, Call, Command, LeaderState, Request, Response},
     status::Status,
 };
 use crate::{
     context::NodeContext,
-    partitions::{pace::Pace, partition::Partition, topics::Topics},
+    partitions::{partition::Partition, rate_limiter::RateLimiter, topics::Topics},
 };
 use backup::{LogCut, Repository, Throttle, Uploader};
 use config::BackupConfig;
@@ -30,7 +32,7 @@ struct Participant {
     config: BackupConfig,
     status: Arc<Mutex<Status>>,
     calls: mpsc::Receiver<Call>,
-    /// The request that has ended the last attempt.
+    /// An unexpected request that has ended the last attempt. It is handled next.
     next: Option<Call>,
 }
 
@@ -44,14 +46,16 @@ impl Drop for Hold {
 }
 
 #[derive(Debug)]
-struct CopyRate(Arc<NodeContext>, Pace);
+struct CopyRate {
+    node: Arc<NodeContext>,
+    throttle: RateLimiter,
+}
 
 impl Throttle for CopyRate {
     fn admit(&mut self, bytes: u64) -> bucket::Pending<'_, ()> {
-        let Self(node, pace) = self;
         Box::pin(async move {
-            pace.next_step(node).await;
-            pace.charge(bytes);
+            self.throttle.next_chunk(&self.node).await;
+            self.throttle.charge(bytes);
         })
     }
 }
@@ -63,10 +67,10 @@ pub(super) async fn run(
     status: Arc<Mutex<Status>>,
     calls: mpsc::Receiver<Call>,
 ) {
-    let rate = CopyRate(
-        node.clone(),
-        Pace::new("remote.log.manager.copy.max.bytes.per.second"),
-    );
+    let rate = CopyRate {
+        node: node.clone(),
+        throttle: RateLimiter::new("remote.log.manager.copy.max.bytes.per.second"),
+    };
     let mut uploader = Uploader::new(repository, node.host.threads.clone(), node.node_id)
         .with_throttle(Box::new(rate));
     let mut participant = Participant {
@@ -79,38 +83,43 @@ pub(super) async fn run(
     };
 
     while let Some((request, sender)) = participant.receive().await {
-        let response = match request.step {
-            Step::Prepare => participant.describe(&participant.led()),
-            Step::Hold => {
+        let response = match request.command {
+            Command::Prepare => participant.leader_state(&participant.led_partitions()),
+            Command::Hold => {
                 if let Some(cuts) = participant.cut(request, sender).await {
                     participant.upload(request, &mut uploader, cuts).await;
                 }
                 continue;
             }
-            Step::Release => Err(format!(
+            // A running attempt receives its own requests, so these come after its end.
+            Command::Release => Err(format!(
                 "its hold has reached mainstem.backup.max.hold.ms, {:?}",
                 participant.config.mainstem_backup_max_hold_ms
             )),
-            Step::Upload | Step::Cancel => continue,
+            Command::Upload | Command::Cancel => continue,
         };
         let _ = sender.send(response);
     }
 }
 
 impl Participant {
+    /// Returns the next request of the current coordinator, and refuses those of others.
     async fn receive(&mut self) -> Option<Call> {
-        while self.next.is_none() {
-            let (request, sender) = self.calls.recv().await?;
-            match messages::coordinator(&self.node.image()) == Some(request.coordinator) {
-                true => self.next = Some((request, sender)),
-                false => drop(sender.send(Err("it knows another coordinator".to_owned()))),
-            }
+        if let Some(call) = self.next.take() {
+            return Some(call);
         }
-        self.next.take()
+
+        loop {
+            let (request, sender) = self.calls.recv().await?;
+            if messages::coordinator(&self.node.image()) == Some(request.coordinator) {
+                return Some((request, sender));
+            }
+            let _ = sender.send(Err("it knows another coordinator".to_owned()));
+        }
     }
 
     /// Waits for the next step of an attempt. Any other request ends the attempt.
-    async fn expect(
+    async fn await_request(
         &mut self,
         expected: Request,
         deadline: Instant,
@@ -121,7 +130,7 @@ impl Participant {
             .map(|(_, sender)| sender)
     }
 
-    fn led(&self) -> Vec<Arc<Partition>> {
+    fn led_partitions(&self) -> Vec<Arc<Partition>> {
         self.topics
             .load()
             .iter()
@@ -130,7 +139,8 @@ impl Participant {
             .collect()
     }
 
-    fn describe(&self, partitions: &[Arc<Partition>]) -> Response {
+    /// Returns the [`LeaderState`], or why one of the partitions cannot be backed up now.
+    fn leader_state(&self, partitions: &[Arc<Partition>]) -> Response {
         for partition in partitions {
             let name = partition.log.partition();
             if !partition.is_settled() {
@@ -145,11 +155,11 @@ impl Participant {
             }
         }
 
-        Ok(format!(
-            "{} {}",
-            fingerprint(partitions),
-            self.node.applied_offset()
-        ))
+        let state = LeaderState {
+            fingerprint: fingerprint(partitions),
+            metadata_offset: self.node.applied_offset(),
+        };
+        Ok(state.to_string())
     }
 
     /// Holds all partitions until the coordinator releases them. Returns their logs at that moment.
@@ -163,45 +173,42 @@ impl Participant {
                 .await;
         }
 
-        let hold = Hold(self.led());
+        let hold = Hold(self.led_partitions());
         let begun = Instant::now();
 
-        // Before the hold: a leader that was not settled then may have had too low a high watermark.
+        // This is also checked before the hold: a leader that was not settled then may have had too
+        // low a high watermark.
         let before = fingerprint(&hold.0);
-        let is_settled = self.describe(&hold.0);
+        let is_settled = self.leader_state(&hold.0);
         let cuts = hold.0.iter().map(|partition| cut(partition)).collect();
         sender
-            .send(is_settled.and_then(|_| self.describe(&hold.0)))
+            .send(is_settled.and_then(|_| self.leader_state(&hold.0)))
             .ok()?;
         if StorageBug::BackupWithoutHold.is_planted() {
             drop(Hold(hold.0.clone()));
         }
 
+        let deadline = begun + self.config.mainstem_backup_max_hold_ms;
         let sender = self
-            .expect(
-                Request {
-                    step: Step::Release,
-                    ..request
-                },
-                begun + self.config.mainstem_backup_max_hold_ms,
-            )
+            .await_request(request.with(Command::Release), deadline)
             .await;
 
-        // A partition that has come meanwhile was not held.
-        let is_unchanged =
-            fingerprint(&self.led()) == before && hold.0.iter().all(|partition| partition.leads());
+        // A partition that this broker has begun to lead meanwhile was not held.
+        let is_unchanged = fingerprint(&self.led_partitions()) == before
+            && hold.0.iter().all(|partition| partition.leads());
         drop(hold);
         self.status.lock().last_hold = begun.elapsed();
-        sender?
-            .send(
-                is_unchanged
-                    .then(String::new)
-                    .ok_or_else(|| "a leader has changed".to_owned()),
-            )
-            .ok()?;
+
+        let response = if is_unchanged {
+            Ok(String::new())
+        } else {
+            Err("a leader has changed".to_owned())
+        };
+        sender?.send(response).ok()?;
         is_unchanged.then_some(cuts)
     }
 
+    /// Uploads the logs. The upload runs only while a request of the coordinator waits for it.
     async fn upload(
         &mut self,
         request: Request,
@@ -216,33 +223,29 @@ impl Participant {
         ));
 
         loop {
+            let deadline = Instant::now() + COORDINATOR_TIMEOUT;
             let sender = self
-                .expect(
-                    Request {
-                        step: Step::Upload,
-                        ..request
-                    },
-                    Instant::now() + COORDINATOR_TIMEOUT,
-                )
+                .await_request(request.with(Command::Upload), deadline)
                 .await?;
 
-            match timeout(POLL_WAIT, &mut upload).await {
-                Ok(index) => {
-                    return sender
-                        .send(
-                            index
-                                .map(|id| id.to_string())
-                                .map_err(|error| error.to_string()),
-                        )
-                        .ok();
-                }
-                Err(_) => sender.send(Ok(String::new())).ok()?,
-            }
+            let Ok(uploaded) = timeout(POLL_WAIT, &mut upload).await else {
+                // An empty response makes the coordinator ask again.
+                sender.send(Ok(String::new())).ok()?;
+                continue;
+            };
+
+            let response = uploaded
+                .map(|index| index.to_string())
+                .map_err(|error| error.to_string());
+            return sender.send(response).ok();
         }
     }
 }
 
-/// The order matters: the pin keeps what the manifest lacks, and a later high watermark is beyond both the manifest and the start.
+/// Pins and holds a partition, and returns the part of its log that goes into the point.
+///
+/// The order matters: the pin keeps what the manifest lacks, and a later high watermark is beyond
+/// both the manifest and the start.
 fn cut(partition: &Partition) -> LogCut {
     let pin = Arc::new(partition.log.pin());
     let tiered = manifest(partition).inspect(|manifest| pin.release_below(manifest.end));

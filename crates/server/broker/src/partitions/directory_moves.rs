@@ -1,8 +1,8 @@
 //! Drives the moves of replicas between log directories at their rate (KIP-113).
 //!
-//! The first `num.replica.alter.log.dirs.threads` moves take their steps at the same time, and the others wait. A move that has
-//! no room lets the next one have its turn.
-use super::{live_settings, pace::Pace};
+//! The first `num.replica.alter.log.dirs.threads` moves take their steps at the same time, and the
+//! others wait. A move that has no room lets the next one have its turn.
+use super::{live_settings, rate_limiter::RateLimiter};
 use crate::context::{NodeContext, tasks};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use storage::{LogManager, MoveProgress, TopicPartition};
@@ -22,13 +22,13 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
         0 => directories,
         threads => usize::try_from(threads).unwrap_or(usize::MAX),
     };
-    let mut pace = Pace::new("replica.alter.log.dirs.io.max.bytes.per.second");
+    let mut limiter = RateLimiter::new("replica.alter.log.dirs.io.max.bytes.per.second");
     let mut running = Vec::<TopicPartition>::new();
     let mut resting = BTreeSet::new();
     let mut looked_at = Instant::now();
 
     loop {
-        let max_bytes = u64::from(pace.next_step(&node).await);
+        let max_bytes = u64::from(limiter.next_chunk(&node).await);
         if running.is_empty() || looked_at.elapsed() >= IDLE {
             if looked_at.elapsed() >= IDLE {
                 looked_at = Instant::now();
@@ -65,16 +65,20 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
         for (partition, step) in steps {
             match step.await {
                 Ok(MoveProgress::Copied(bytes)) if bytes > 0 => {
-                    pace.charge(bytes);
+                    limiter.charge(bytes);
                     continue;
                 }
                 Ok(MoveProgress::Finished(bytes)) => {
-                    pace.charge(bytes);
+                    limiter.charge(bytes);
                     moved.notify_one();
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    tracing::error!(%partition, %error, "a step of a move between log directories has failed");
+                    tracing::error!(
+                        %partition,
+                        %error,
+                        "a step of a move between log directories has failed"
+                    );
                 }
             }
 

@@ -1,8 +1,9 @@
 //! Runs the storage's scrubber at its rate, and has what it finds repaired.
 //!
-//! A follower asks its leader for the damaged records. A leader with damage has another in-sync replica lead, and then does the
-//! same. Without another replica, the damage stays in the log, in the metrics and in `mainstem doctor`.
-use super::{live_settings, pace::Pace, replicas::Fetchers};
+//! A follower asks its leader for the damaged records. A leader with damage has another in-sync
+//! replica lead, and then does the same. Without another replica, the damage stays in the log, in
+//! the metrics and in `mainstem doctor`.
+use super::{live_settings, rate_limiter::RateLimiter, replicas::Fetchers};
 use crate::context::{NodeContext, tasks};
 use std::{sync::Arc, time::Duration};
 use storage::LogManager;
@@ -19,9 +20,9 @@ const MIN_STEP_BYTES: u32 = 256 << 10;
 /// Runs until it is aborted.
 pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, fetchers: Arc<Fetchers>) {
     tokio::time::sleep(node.config.log.log_initial_task_delay_ms).await;
-    let mut pace = Pace::new(RATE);
+    let mut limiter = RateLimiter::new(RATE);
     loop {
-        let max_bytes = pace.next_step(&node).await.max(MIN_STEP_BYTES);
+        let max_bytes = limiter.next_chunk(&node).await.max(MIN_STEP_BYTES);
         let interval = interval(&node);
         let storage = storage.clone();
         let now_ms = node.now_ms();
@@ -32,7 +33,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, fetche
         {
             Ok(Some(step)) => {
                 // Small logs cost seeks rather than bytes.
-                pace.charge(step.bytes.max(u64::from(MIN_STEP_BYTES) / 4));
+                limiter.charge(step.bytes.max(u64::from(MIN_STEP_BYTES) / 4));
                 if step.damaged_places > 0 {
                     fetchers.repair();
                 }

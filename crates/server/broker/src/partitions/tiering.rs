@@ -1,8 +1,9 @@
 //! Tiered storage: the tasks and the cache around the crate `tier`.
 //!
-//! Each replica of a tiered topic has one task. On the leader it is the only writer of the manifest (`leader`, `upload`,
-//! `compaction`). On all replicas it deletes local segments that the manifest covers (`trim`). Readers go through a cache (`reader`),
-//! whose loads run on a thread of their own. So no produce request, local read or election waits for the bucket.
+//! Each replica of a tiered topic has one task. On the leader it is the only writer of the manifest
+//! (`leader`, `upload`, `compaction`). On all replicas it deletes local segments that the manifest
+//! covers (`trim`). Readers go through a cache (`reader`), whose loads run on a thread of their
+//! own. So no produce request, local read or election waits for the bucket.
 mod cache;
 mod compaction;
 mod empty_leader;
@@ -21,7 +22,7 @@ pub(crate) use reader::TierRecords;
 pub(crate) use remote_log::RemoteLog;
 pub(crate) use role::{Follower, Leader, Role};
 
-use super::{Key, live_settings, pace::Pace};
+use super::{Key, live_settings, rate_limiter::RateLimiter};
 use crate::context::{NodeContext, feature_levels::store_of, tasks};
 use base::NodeId;
 use bucket::Store;
@@ -38,16 +39,30 @@ use std::{
 use tier::{Archive, catalog::Catalog};
 use tokio::sync::Semaphore;
 
-/// Objects that are in memory for their upload.
-const UPLOADS: usize = 4;
-/// Objects that are in memory for their check.
-const READ_BACKS: usize = 4;
-/// Reads of objects at the same time, and also of manifests.
-const READS: usize = 32;
+/// Maximum number of objects that are in memory for their upload.
+const MAX_UPLOADS: usize = 4;
+/// Maximum number of objects that are in memory to be verified.
+const MAX_READ_BACKS: usize = 4;
+/// Maximum number of concurrent reads of objects. Manifests have the same limit.
+const MAX_READS: usize = 32;
 /// How long one slow request makes the store count as slow.
 const SLOW_PERIOD: Duration = Duration::from_secs(180);
 /// Clocks of brokers may differ by this much.
 const CLOCK_SKEW_MS: i64 = 60_000;
+
+/// The thread of the replicas' tasks.
+const WRITER_THREAD: &str = "tier-writer";
+/// The thread that fills the cache, so that readers do not queue after uploads.
+const READER_THREAD: &str = "tier-reader";
+
+/// How a round of a replica's task has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Backlog {
+    /// The task sleeps until its next interval.
+    Empty,
+    /// More work may be due, so the next round begins at once.
+    Remaining,
+}
 
 /// This broker's handle of the remote store.
 #[derive(Debug)]
@@ -66,10 +81,10 @@ pub(crate) struct Tiering {
     reads: Semaphore,
     manifest_reads: Semaphore,
     compactions: Semaphore,
-    copy_pace: tokio::sync::Mutex<Pace>,
-    fetch_pace: tokio::sync::Mutex<Pace>,
+    copy_limiter: tokio::sync::Mutex<RateLimiter>,
+    fetch_limiter: tokio::sync::Mutex<RateLimiter>,
     empty_leaders: Mutex<BTreeMap<Key, empty_leader::Lookup>>,
-    /// By name. They start with their first task. `None` after the stop.
+    /// The threads by name. Each starts with its first task. `None` after [`Self::stop`].
     threads: Mutex<Option<BTreeMap<&'static str, TaskThread>>>,
 }
 
@@ -96,13 +111,13 @@ impl Tiering {
             store,
             is_private,
             is_verified: AtomicBool::new(false),
-            uploads: Semaphore::new(UPLOADS),
-            read_backs: Semaphore::new(READ_BACKS),
-            reads: Semaphore::new(READS),
-            manifest_reads: Semaphore::new(READS),
+            uploads: Semaphore::new(MAX_UPLOADS),
+            read_backs: Semaphore::new(MAX_READ_BACKS),
+            reads: Semaphore::new(MAX_READS),
+            manifest_reads: Semaphore::new(MAX_READS),
             compactions: Semaphore::new(1),
-            copy_pace: Pace::new("remote.log.manager.copy.max.bytes.per.second").into(),
-            fetch_pace: Pace::new("remote.log.manager.fetch.max.bytes.per.second").into(),
+            copy_limiter: RateLimiter::new("remote.log.manager.copy.max.bytes.per.second").into(),
+            fetch_limiter: RateLimiter::new("remote.log.manager.fetch.max.bytes.per.second").into(),
             empty_leaders: Mutex::default(),
             last_slow: Mutex::default(),
             read_ahead: Mutex::default(),
@@ -128,7 +143,8 @@ impl Tiering {
         self.duration("remote.log.manager.task.interval.ms")
     }
 
-    /// Returns a registered broker that could not read the store. Until there is none, all records stay on the local disks.
+    /// Returns a broker that has not registered with this store, and so could not read it. Until
+    /// there is none, all records stay on the local disks.
     fn unprepared_broker(&self) -> Option<NodeId> {
         self.node
             .image()
@@ -141,14 +157,15 @@ impl Tiering {
         store_of(broker) == self.node.store_id.get().map(String::as_str)
     }
 
-    /// While this holds, objects are small and nothing is read ahead. Otherwise every request on a slow link could reach its timeout.
+    /// Whether a request was slow recently. Then objects are kept small and nothing is read ahead,
+    /// because otherwise every request on a slow link could reach its timeout.
     fn is_slow(&self) -> bool {
         self.last_slow
             .lock()
             .is_some_and(|at| at.elapsed() < SLOW_PERIOD)
     }
 
-    /// No restore point needs what became garbage before this time.
+    /// Returns the time before which garbage may be deleted, because no restore point needs it.
     pub(super) fn deletion_horizon_ms(&self) -> i64 {
         self.node.backup_horizon_ms().saturating_sub(CLOCK_SKEW_MS)
     }
@@ -172,7 +189,7 @@ impl Tiering {
                 self.node
                     .host
                     .threads
-                    .tasks(thread.to_owned(), READS)
+                    .tasks(thread.to_owned(), MAX_READS)
                     .expect("the system has room for a thread")
             };
             threads.entry(thread).or_insert_with(start).spawn(task);
@@ -190,9 +207,9 @@ impl Tiering {
     }
 
     /// Waits until a rate allows the next request, which has so many bytes.
-    async fn keep_pace(&self, pace: &tokio::sync::Mutex<Pace>, bytes: u64) {
-        let mut pace = pace.lock().await;
-        pace.next_step(&self.node).await;
-        pace.charge(bytes);
+    async fn throttle(&self, limiter: &tokio::sync::Mutex<RateLimiter>, bytes: u64) {
+        let mut limiter = limiter.lock().await;
+        limiter.next_chunk(&self.node).await;
+        limiter.charge(bytes);
     }
 }

@@ -1,7 +1,9 @@
-//! Keeps pages, indexes and blocks that were read from the bucket, in bounded memory. Readers of the same piece share one request.
+//! Keeps pages, indexes and blocks that were read from the bucket, in bounded memory. Readers of
+//! the same piece share one request.
 //!
-//! A block stays until a reader has reached its end, or for some seconds. If all blocks are such, further readers wait. Otherwise a
-//! fetch of many partitions would displace each block before its first use.
+//! A block is protected from eviction until a reader has reached its end, or for some seconds. If
+//! all blocks are protected, further readers wait. Otherwise a fetch of many partitions would evict
+//! each block before its first use.
 use base::ColdSort;
 use parking_lot::Mutex;
 use std::{
@@ -15,12 +17,12 @@ use std::{
 use tier::{BlockBatches, Entry, Error, Extent, Index};
 use tokio::sync::SetOnce;
 
-/// How long a piece is safe after its load or its last use.
-const PROTECTED: Duration = Duration::from_secs(3);
+/// How long a piece is protected from eviction after its load or its last use.
+const PROTECTION_TIME: Duration = Duration::from_secs(3);
 /// How long readers get an error before the request is repeated.
 const ERROR_LIFETIME: Duration = Duration::from_secs(1);
 const MAX_IDLE: Duration = Duration::from_secs(60);
-/// What a piece counts for at least, which bounds their number.
+/// The minimum size that a piece is charged with, which bounds the number of pieces.
 const MIN_BYTES: u64 = 8 << 10;
 
 #[derive(Clone, Debug)]
@@ -34,18 +36,18 @@ pub(super) enum Piece {
 pub(super) struct Slot {
     /// The result of the load, and its time.
     pub loaded: SetOnce<(Result<Piece, Error>, Instant)>,
-    /// How far the first reader of a block reads ahead. It leaves 0.
+    /// How far to read ahead after this block. Its first reader takes the value and leaves 0.
     pub read_ahead_bytes: AtomicU64,
     /// A reader has reached the end of the piece.
     pub is_spent: AtomicBool,
 }
 
-/// How much of the cache a load may find in use.
+/// Decides how full the cache may be, after eviction, for a load to begin.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Priority {
-    /// Half of it, not counting what can be displaced.
+    /// Up to half of the capacity.
     ReadAhead,
-    /// All of it.
+    /// Up to the capacity.
     Records,
     /// A little more, since blocks are found through pages and indexes.
     Index,
@@ -59,6 +61,7 @@ pub(crate) struct Cache {
 
 #[derive(Debug, Default)]
 struct State {
+    /// By the key of the object and the position in it.
     items: BTreeMap<(Arc<str>, u64), Item>,
     bytes: u64,
 }
@@ -67,7 +70,7 @@ struct State {
 struct Item {
     slot: Arc<Slot>,
     bytes: u64,
-    used: Instant,
+    last_used: Instant,
 }
 
 impl Cache {
@@ -82,7 +85,8 @@ impl Cache {
         self.state.lock().bytes
     }
 
-    /// Returns the slot of a piece, and whether the caller must load it. `None` if there is no room now.
+    /// Returns the slot of a piece, and whether the caller must load it. `None` if there is no room
+    /// now.
     pub(super) fn slot(
         &self,
         key: &Arc<str>,
@@ -90,13 +94,15 @@ impl Cache {
         priority: Priority,
         now: Instant,
     ) -> Option<(Arc<Slot>, bool)> {
-        let (mut state, key) = (self.state.lock(), (key.clone(), extent.position));
+        let mut state = self.state.lock();
+        let key = (key.clone(), extent.position);
+
         if let Some(item) = state.items.get_mut(&key) {
-            let is_retry = matches!(item.slot.loaded.get(), Some((Err(_), at)) if now.saturating_duration_since(*at) >= ERROR_LIFETIME);
+            let is_retry = item.has_expired_error(now);
             if is_retry {
                 item.slot = Arc::default();
             }
-            item.used = now;
+            item.last_used = now;
             return Some((item.slot.clone(), is_retry));
         }
 
@@ -106,6 +112,7 @@ impl Cache {
             Priority::Index => self.capacity + self.capacity / 8,
         };
         if state.bytes >= limit {
+            // A margin, so that not every load has to sort the pieces.
             state.shrink(limit - limit / 16, now);
         }
         if state.bytes >= limit {
@@ -120,7 +127,7 @@ impl Cache {
             Item {
                 slot: slot.clone(),
                 bytes,
-                used: now,
+                last_used: now,
             },
         );
         Some((slot, true))
@@ -129,39 +136,53 @@ impl Cache {
     pub(crate) fn drop_idle(&self) {
         self.state
             .lock()
-            .remove(&|item| item.slot.loaded.initialized() && item.used.elapsed() > MAX_IDLE);
+            .remove(&|item| item.slot.loaded.initialized() && item.last_used.elapsed() > MAX_IDLE);
+    }
+}
+
+impl Item {
+    fn has_expired_error(&self, now: Instant) -> bool {
+        match self.slot.loaded.get() {
+            Some((Err(_), failed_at)) => {
+                now.saturating_duration_since(*failed_at) >= ERROR_LIFETIME
+            }
+            _ => false,
+        }
+    }
+
+    fn is_evictable(&self, now: Instant) -> bool {
+        let Some((_, loaded_at)) = self.slot.loaded.get() else {
+            return false;
+        };
+        let idle = now.saturating_duration_since(self.last_used.max(*loaded_at));
+        self.slot.is_spent.load(Relaxed) || idle > PROTECTION_TIME
     }
 }
 
 impl State {
     /// Drops the least recently used of the pieces that no reader is about to need.
     fn shrink(&mut self, target: u64, now: Instant) {
-        let is_free = |item: &Item| {
-            item.slot.loaded.get().is_some_and(|(_, at)| {
-                item.slot.is_spent.load(Relaxed)
-                    || now.saturating_duration_since(item.used.max(*at)) > PROTECTED
-            })
-        };
-        let mut free: Vec<_> = self
+        let mut evictable: Vec<_> = self
             .items
             .values()
-            .filter(|item| is_free(item))
-            .map(|item| (item.used, item.bytes))
+            .filter(|item| item.is_evictable(now))
+            .map(|item| (item.last_used, item.bytes))
             .collect();
-        free.cold_sort_by_key(|(used, _)| *used);
+        evictable.cold_sort_by_key(|(last_used, _)| *last_used);
 
+        // Finds the newest piece that must go. If the target is out of reach, all of them go.
         let mut left = self.bytes;
-        let last = free.iter().find(|(_, bytes)| {
+        let last = evictable.iter().find(|(_, bytes)| {
             left -= bytes;
             left <= target
         });
-        if let Some(&(newest, _)) = last.or(free.last()) {
-            self.remove(&|item| item.used <= newest && is_free(item));
+        if let Some(&(newest, _)) = last.or(evictable.last()) {
+            self.remove(&|item| item.last_used <= newest && item.is_evictable(now));
         }
     }
 
-    fn remove(&mut self, goes: &dyn Fn(&Item) -> bool) {
-        self.items.retain(|_, item| !goes(item));
+    fn remove(&mut self, should_remove: &dyn Fn(&Item) -> bool) {
+        self.items.retain(|_, item| !should_remove(item));
         self.bytes = self.items.values().map(|item| item.bytes).sum();
     }
 }

@@ -1,7 +1,8 @@
-//! Compacts a partition in the bucket. One commit swaps the whole cleaned prefix, and its small objects become large ones.
+//! Compacts a partition in the bucket. One commit swaps the whole cleaned prefix, and its small
+//! objects become large ones.
 //!
-//! The local cleaner leaves tiered logs alone, and replicas drop their copies of that prefix. So no tombstone or marker goes before
-//! the records that it decides about.
+//! The local cleaner leaves tiered logs alone, and replicas drop their copies of that prefix. So no
+//! tombstone or marker is removed while an older copy of its records remains.
 use super::RemoteLog;
 use crate::{cluster::dynamic_config, context::clock::unix_ms};
 use base::Offset;
@@ -18,21 +19,18 @@ impl RemoteLog {
     pub(super) fn compact<'a>(&'a self, base: &'a Manifest, count: usize) -> Pending<'a, Manifest> {
         Box::pin(async move {
             let tiering = &self.tiering;
-            let node = &self.tiering.node;
             let old = &base.entries[..count];
             let _memory = tiering.compactions.acquire().await;
+
             let first_dirty = base.clean_end.max(base.start);
             let end = old[count - 1].end;
-            let settings = dynamic_config::current(node, &node.image())
-                .map_or_else(|_| node.config.cleaner.clone(), |config| config.cleaner);
-            let cleaner = Cleaner::new(
-                settings.log_cleaner_dedupe_buffer_size,
-                settings.log_cleaner_io_buffer_load_factor,
-            );
+            let cleaner = self.cleaner();
             let config = self.config();
             let mut round =
                 cleaner.remote_round(first_dirty..end, &CompactionConfig::new(&config), unix_ms());
 
+            // The first pass maps each key of the dirty records to its latest offset. If the map
+            // fills up, the round lowers its clean end.
             let mut scan = Scan::new(self, old, first_dirty);
             while round.clean_end() == end
                 && let Some((batches, aborted)) = scan.next().await?
@@ -43,6 +41,7 @@ impl RemoteLog {
                     .map_err(unreadable)?;
             }
 
+            // The second pass rewrites the whole prefix without the superseded records.
             let mut scan = Scan::new(self, old, base.start);
             let mut entries = Vec::new();
             let time_ms = old.iter().map(|entry| entry.time_ms).fold(0, i64::max);
@@ -52,6 +51,7 @@ impl RemoteLog {
                 (kept, round) = tiering
                     .blocking(move || (round.clean(batches, aborted), round))
                     .await;
+
                 // Retention removes whole objects, so none grows beyond a segment.
                 if object.is_full() || object.size() >= config.segment_size().0 {
                     let next = ObjectBuilder::new(object.offsets.end, time_ms, 0);
@@ -59,15 +59,19 @@ impl RemoteLog {
                 }
                 object.push(&kept.map_err(unreadable)?);
             }
+
+            // The last object takes over the end and the producer snapshot of the old prefix.
             object.offsets.end = end;
             if let Some((last, _)) = &scan.object {
                 object.producers = self.archive.producers(last).await?;
             }
             entries.push(self.put(base, object).await?);
-            // They replace the only copy.
+
+            // The new objects replace the only copy, so they are verified before the commit.
             for entry in &entries {
                 self.read_back(entry.clone()).await?;
             }
+
             entries.extend_from_slice(&base.entries[count..]);
             Ok(Manifest {
                 entries,
@@ -76,18 +80,31 @@ impl RemoteLog {
             })
         })
     }
+
+    /// Returns a cleaner with the broker's current settings.
+    fn cleaner(&self) -> Cleaner {
+        let node = &self.tiering.node;
+        let settings = dynamic_config::current(node, &node.image())
+            .map_or_else(|_| node.config.cleaner.clone(), |config| config.cleaner);
+        Cleaner::new(
+            settings.log_cleaner_dedupe_buffer_size,
+            settings.log_cleaner_io_buffer_load_factor,
+        )
+    }
 }
 
 fn unreadable(error: records::Error) -> Error {
     storage::Error::InvalidBatch(Arc::new(error)).into()
 }
 
-/// Reads blocks in order, past the readers' cache.
+/// Reads blocks in order. It bypasses the cache, which is for consumers.
 struct Scan<'a> {
     remote: &'a RemoteLog,
     walk: Walk,
     from: Offset,
+    /// The object that is being read.
     object: Option<(Entry, Index)>,
+    /// Its remaining blocks.
     blocks: VecDeque<Block>,
 }
 
@@ -102,6 +119,7 @@ impl<'a> Scan<'a> {
         }
     }
 
+    /// Returns the batches of the next block, and the aborted transactions among them.
     async fn next(&mut self) -> Result<Option<(Bytes, Vec<AbortedTransaction>)>, Error> {
         let remote = self.remote;
         let archive = &self.remote.archive;
@@ -123,7 +141,7 @@ impl<'a> Scan<'a> {
 
             remote
                 .tiering
-                .keep_pace(&remote.tiering.fetch_pace, block.extent.length.into())
+                .throttle(&remote.tiering.fetch_limiter, block.extent.length.into())
                 .await;
 
             let batches = archive

@@ -1,22 +1,24 @@
-//! Lets a leader with an empty disk continue the manifest. Otherwise it would give out the offsets of the tier's records again.
-use super::{Tiering, local::resumption};
+//! Lets a leader with an empty disk continue the manifest. Otherwise it would give out the offsets
+//! of the tier's records again.
+use super::{Tiering, WRITER_THREAD, local::resumption};
 use crate::partitions::Key;
 use base::LeaderEpoch;
 use std::sync::{Arc, OnceLock};
 use storage::{Log, Resumption};
 use tier::Error;
 
-/// A request for where the tier ends.
+/// A background request for the end of a partition's tier.
 #[derive(Debug)]
 pub(super) struct Lookup {
     leader_epoch: LeaderEpoch,
     result: Arc<OnceLock<Result<Option<Resumption>, Error>>>,
-    /// Why the one before has failed.
+    /// Why the previous lookup has failed.
     pub failure: Option<String>,
 }
 
 impl Tiering {
-    /// Returns whether the empty log can be led now. If not, ask again later.
+    /// Moves an empty log to the end of its tier, without waiting for the bucket. Returns whether
+    /// the log can be led now; if not, call this again later.
     pub(crate) fn continue_tier(
         self: &Arc<Self>,
         key: Key,
@@ -27,23 +29,24 @@ impl Tiering {
         let lookup = lookups
             .get(&key)
             .filter(|lookup| lookup.leader_epoch == leader_epoch);
-        let failure = match lookup.map(|lookup| lookup.result.get().cloned()) {
-            None => None,
-            Some(None) => return Ok(false),
-            Some(Some(Err(error))) => Some(error.to_string()),
-            Some(Some(Ok(found))) => {
-                lookups.remove(&key);
-                drop(lookups);
-                if let Some(found) = found.filter(|found| found.end > log.log_end_offset()) {
-                    tracing::warn!(partition = %log.partition(), offset = %found.end, "the leader has no local records, and continues the remote tier");
-                    log.resume_behind_tier(&Resumption {
-                        start: found.start.max(log.earliest_offset()),
-                        ..found
-                    })?;
+
+        let mut failure = None;
+        if let Some(lookup) = lookup {
+            let Some(result) = lookup.result.get().cloned() else {
+                // The lookup is still running.
+                return Ok(false);
+            };
+
+            match result {
+                Ok(tier_end) => {
+                    lookups.remove(&key);
+                    drop(lookups);
+                    resume_after_tier(log, tier_end)?;
+                    return Ok(true);
                 }
-                return Ok(true);
+                Err(error) => failure = Some(error.to_string()),
             }
-        };
+        }
 
         let tiering = self.clone();
         let result = Arc::new(OnceLock::new());
@@ -56,7 +59,7 @@ impl Tiering {
             },
         );
         self.spawn(
-            "tier-writer",
+            WRITER_THREAD,
             Box::pin(async move { drop(result.set(tiering.find_end(key).await)) }),
         );
         Ok(false)
@@ -77,4 +80,21 @@ impl Tiering {
             None => Ok(None),
         }
     }
+}
+
+/// Lets the log begin where the tier ends, if the tier has later records than the log.
+fn resume_after_tier(log: &Log, tier_end: Option<Resumption>) -> Result<(), storage::Error> {
+    let Some(found) = tier_end.filter(|found| found.end > log.log_end_offset()) else {
+        return Ok(());
+    };
+
+    tracing::warn!(
+        partition = %log.partition(),
+        offset = %found.end,
+        "the leader has no local records, and continues the remote tier"
+    );
+    log.resume_behind_tier(&Resumption {
+        start: found.start.max(log.earliest_offset()),
+        ..found
+    })
 }

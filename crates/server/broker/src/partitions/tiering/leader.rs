@@ -1,5 +1,9 @@
-//! The leader's work on the manifest: takes it over, applies retention, and deletes garbage.
-use super::{Leader, RemoteLog, trim::Trim};
+//! The leader's work on the manifest.
+//!
+//! Each round takes the manifest over if necessary, applies retention, uploads or compacts, and
+//! then deletes the objects that no manifest needs any more. Only a commit of the manifest makes a
+//! change visible.
+use super::{Backlog, Leader, RemoteLog, remote_log::Lag, trim::Trim, upload::OnDamage};
 use crate::context::clock::unix_ms;
 use base::Offset;
 use std::{
@@ -13,7 +17,8 @@ use tier::{
 };
 
 const MINUTE_MS: i64 = 60_000;
-/// A long partition is searched for its earlier leaders' orphans after this time, and not at each election.
+/// Earlier leaders may have left objects that no manifest lists. A large partition is searched for
+/// these orphans only after this time, and not at each election.
 const ORPHAN_DELAY_MS: i64 = 24 * 60 * MINUTE_MS;
 /// Minimum time between two sweeps that are postponed for restore points.
 const POSTPONE_INTERVAL_MS: i64 = 60 * MINUTE_MS;
@@ -23,11 +28,13 @@ const COMPACTION_BACKOFF_MS: i64 = 10 * MINUTE_MS;
 /// The state of a leader's task.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
-    /// The manifest that the next commit follows. `None` if the bucket must tell.
+    /// The manifest that the next commit follows. `None` if it must be read from the bucket.
     base: Option<Arc<Manifest>>,
     /// The topic is not tiered, and the bucket has no records of the partition.
     is_cleared: bool,
+    /// What the next sweep must look for. `None` if there is no garbage.
     garbage: Option<SweepScope>,
+    /// When to search for the orphans of earlier leaders.
     orphans_due_ms: Option<i64>,
     /// A lower bound for the time of the oldest postponed sweep.
     oldest_postponed_ms: Option<i64>,
@@ -37,29 +44,33 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// Makes the next round read the manifest from the bucket, and take it over again.
     pub(super) fn detach(&mut self) {
         self.base = None;
     }
 
-    /// Does what is due. Returns whether there may be more.
-    pub(super) async fn step(
+    /// Runs one round.
+    pub(super) async fn run_round(
         &mut self,
         remote: &RemoteLog,
         partition: &Arc<dyn Leader>,
-    ) -> Result<bool, Error> {
+    ) -> Result<Backlog, Error> {
         let mut round = Round {
             writer: self,
             remote,
             partition,
         };
-        let has_more = match remote.log.is_tiered() {
-            true => round.maintain().await?,
-            false => round.clear().await.map(|()| false)?,
+        let backlog = if remote.log.is_tiered() {
+            round.maintain().await?
+        } else {
+            round.clear().await?;
+            Backlog::Empty
         };
+
         round.sweep().await.inspect_err(|_| {
             remote.counters.delete_errors.fetch_add(1, Relaxed);
         })?;
-        Ok(has_more)
+        Ok(backlog)
     }
 }
 
@@ -70,7 +81,8 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
-    async fn maintain(&mut self) -> Result<bool, Error> {
+    /// Applies retention, deletes local copies, and commits one upload or compaction.
+    async fn maintain(&mut self) -> Result<Backlog, Error> {
         let remote = self.remote;
         let partition = self.partition;
         self.writer.is_cleared = false;
@@ -86,30 +98,16 @@ impl Round<'_> {
         }
 
         let segments = remote.on_log(Log::segment_facts).await?;
-        let waiting = policy::not_uploaded(
-            &segments,
-            remote
-                .manifest()
-                .map_or(Offset::ZERO, |manifest| manifest.end),
-        );
-        *remote.copy_lag.lock() = (
-            waiting.len() as u64,
-            waiting.iter().map(|segment| segment.size).sum(),
-        );
+        self.update_copy_lag(&segments);
 
-        let base = match self
-            .writer
-            .base
-            .clone()
-            .filter(|base| base.leader_epoch == partition.leader_epoch())
-        {
-            Some(base) => base,
-            None => self.attach().await?,
+        let base = match &self.writer.base {
+            Some(base) if base.leader_epoch == partition.leader_epoch() => base.clone(),
+            _ => self.attach().await?,
         };
 
         let base = self.expire(base, &segments).await?;
         if remote.tiering.unprepared_broker().is_some() {
-            return Ok(false);
+            return Ok(Backlog::Empty);
         }
 
         let trim = Trim {
@@ -117,10 +115,10 @@ impl Round<'_> {
             segments: &segments,
             expired_end: remote.expired_end(&segments),
             clean_end: base.clean_end,
-            own: Some(&base),
+            leader_manifest: Some(&base),
         };
 
-        // Both go by `base`, which only the commit replaces.
+        // Both work from `base`, which only the commit replaces, so they can run together.
         let (trimmed, next) = tokio::join!(
             remote.trim(trim),
             Box::pin(self.next_manifest(&base, &segments))
@@ -129,13 +127,26 @@ impl Round<'_> {
         // Only a commit turns the objects of a failed attempt into garbage.
         let next = next.inspect_err(|_| self.writer.detach())?;
         let Some(next) = next else { return trimmed };
+
+        // The trim has found that the bucket differs from `base`, so `next` must not be committed.
         if matches!(trimmed, Err(Error::Conflict | Error::Missing(_))) {
             self.writer.detach();
             return trimmed;
         }
 
         self.commit(next).await?;
-        trimmed.map(|_| true)
+        trimmed.map(|_| Backlog::Remaining)
+    }
+
+    fn update_copy_lag(&self, segments: &[SegmentFacts]) {
+        let manifest = self.remote.manifest();
+        let tier_end = manifest.map_or(Offset::ZERO, |manifest| manifest.end);
+        let waiting = policy::not_uploaded(segments, tier_end);
+
+        *self.remote.copy_lag.lock() = Lag {
+            count: waiting.len() as u64,
+            bytes: waiting.iter().map(|segment| segment.size).sum(),
+        };
     }
 
     /// Compacts or uploads, if one of them is due. Returns the manifest to commit.
@@ -149,7 +160,7 @@ impl Round<'_> {
         let config = self.remote.config();
 
         // Another replica may have what this one lacks.
-        let is_whole = !(remote.log.has_gap() && partition.expects_successor());
+        let may_upload = !(remote.log.has_gap() && partition.expects_successor());
         let due = policy::uploads(
             &config,
             segments,
@@ -158,28 +169,32 @@ impl Round<'_> {
             unix_ms(),
         );
 
-        // Under a steady load, uploads would never leave time for a compaction.
-        let compacted = policy::compaction(&config, base, unix_ms()).filter(|_| {
+        // Compaction comes first: under a steady load, uploads would never leave time for it.
+        let entries_to_compact = policy::compaction(&config, base, unix_ms()).filter(|_| {
             unix_ms() >= self.writer.compaction_due_ms
                 && remote.tiering.node.config.cleaner.log_cleaner_enable
         });
-        let next = match compacted {
-            Some(count) => {
-                let begun_ms = unix_ms();
-                let next = remote.compact(base, count).await;
-                let pause_ms = if matches!(next, Err(Error::Damaged(_))) {
-                    COMPACTION_BACKOFF_MS
-                } else {
-                    unix_ms() - begun_ms
-                };
-                (self.writer.compaction_due_ms, self.writer.garbage) =
-                    (unix_ms() + pause_ms, Some(SweepScope::All));
-                next
-            }
-            None if is_whole && !due.is_empty() => self.upload(base, due).await,
+        let next = match entries_to_compact {
+            Some(count) => self.compact(base, count).await,
+            None if may_upload && !due.is_empty() => self.upload(base, due).await,
             None => return Ok(None),
         };
         next.map(Some)
+    }
+
+    async fn compact(&mut self, base: &Manifest, count: usize) -> Result<Manifest, Error> {
+        let begun_ms = unix_ms();
+        let next = self.remote.compact(base, count).await;
+
+        // A pause as long as the compaction leaves half of the time to uploads.
+        let pause_ms = if matches!(next, Err(Error::Damaged(_))) {
+            COMPACTION_BACKOFF_MS
+        } else {
+            unix_ms() - begun_ms
+        };
+        self.writer.compaction_due_ms = unix_ms() + pause_ms;
+        self.writer.garbage = Some(SweepScope::All);
+        next
     }
 
     async fn upload(&self, base: &Manifest, due: &[SegmentFacts]) -> Result<Manifest, Error> {
@@ -190,12 +205,17 @@ impl Round<'_> {
                 .watched(catalog.add(self.partition.topic_id(), &remote.log.partition().topic))
                 .await?;
         }
-        remote
-            .upload(!self.partition.expects_successor(), base, due)
-            .await
+
+        let on_damage = if self.partition.expects_successor() {
+            OnDamage::Fail
+        } else {
+            OnDamage::LeaveHole
+        };
+        remote.upload(on_damage, base, due).await
     }
 
-    /// Reads the manifest, as that of this leader.
+    /// Reads the manifest, and gives it this leader's epoch. Fails if a later leader has written
+    /// it.
     async fn load(&mut self) -> Result<Option<Manifest>, Error> {
         let leader_epoch = self.partition.leader_epoch();
         let Some(manifest) = self.remote.load_manifest().await? else {
@@ -213,7 +233,9 @@ impl Round<'_> {
         self.writer
             .orphans_due_ms
             .get_or_insert(unix_ms() + delay_ms);
+        // An earlier leader may have postponed sweeps at any time.
         self.writer.oldest_postponed_ms = Some(0);
+
         Ok(Some(Manifest {
             leader_epoch,
             ..manifest
@@ -226,7 +248,7 @@ impl Round<'_> {
         let log = &self.remote.log;
         let loaded = self.load().await?;
 
-        // In this order, because DeleteRecords moves them in the other.
+        // Read in this order, because DeleteRecords moves them in the opposite one.
         let local_start = log.log_start_offset();
         let earliest = log.earliest_offset();
         let first = if log.is_start_confirmed() {
@@ -237,25 +259,18 @@ impl Round<'_> {
         let mut manifest =
             loaded.unwrap_or_else(|| Manifest::new(self.partition.leader_epoch(), first));
 
-        // This replica can upload again what another has left out, or the bucket has lost.
-        let lost_from = remote.lost_from.lock().take();
-        let holes = manifest
-            .holes
-            .iter()
-            .map(|hole| hole.start)
-            .chain(lost_from)
-            .filter(|start| *start >= local_start && !log.has_gap());
-        let common_end = holes.fold(
-            manifest.common_end(&log.leader_epochs(), log.log_end_offset()),
-            Offset::min,
-        );
+        let common_end = self.end_to_keep(&manifest, local_start);
         let is_cut = common_end < manifest.end && !manifest.entries.is_empty();
-
         if is_cut {
             let end = remote
                 .on_log(move |log| before_transactions(log, common_end))
                 .await?;
-            tracing::warn!(partition = %log.partition(), from = %end, to = %manifest.end, "the remote tier differs from this leader's log; those objects are set aside");
+            tracing::warn!(
+                partition = %log.partition(),
+                from = %end,
+                to = %manifest.end,
+                "the remote tier differs from this leader's log; those objects are set aside"
+            );
             remote.archive.cut(&mut manifest, end).await?;
         }
 
@@ -264,7 +279,8 @@ impl Round<'_> {
             .expire(&mut manifest, earliest, Retention::default(), 0, 0)
             .await?;
         if manifest.entries.is_empty() {
-            // Nothing shows that its offsets are those of this log, so they must delete no local record.
+            // Nothing shows that its offsets are those of this log, so they must delete no local
+            // record.
             let start = manifest.start.min(local_start).max(earliest);
             manifest = Manifest {
                 number: manifest.number,
@@ -282,7 +298,11 @@ impl Round<'_> {
             .await?;
 
         if manifest.end < local_start {
-            tracing::error!(partition = %log.partition(), error = %Error::Missing(manifest.end..local_start), "records are in neither tier");
+            tracing::error!(
+                partition = %log.partition(),
+                error = %Error::Missing(manifest.end..local_start),
+                "records are in neither tier"
+            );
             remote.upload_producers(&mut manifest, local_start).await?;
         } else if is_cut {
             let end = manifest.end;
@@ -292,6 +312,20 @@ impl Round<'_> {
             self.publish(Arc::new(manifest.clone())).await?;
         }
         self.commit(manifest).await
+    }
+
+    /// Returns the offset up to which the tier stays: where it diverges from this log, or earlier
+    /// if this replica can upload again what another has left out or the bucket has lost.
+    fn end_to_keep(&self, manifest: &Manifest, local_start: Offset) -> Offset {
+        let log = &self.remote.log;
+        let lost_from = self.remote.lost_from.lock().take();
+        let common_end = manifest.common_end(&log.leader_epochs(), log.log_end_offset());
+
+        let holes = manifest.holes.iter().map(|hole| hole.start);
+        holes
+            .chain(lost_from)
+            .filter(|start| *start >= local_start && !log.has_gap())
+            .fold(common_end, Offset::min)
     }
 
     /// Applies retention to both tiers.
@@ -304,6 +338,8 @@ impl Round<'_> {
         let config = self.remote.config();
         let now_ms = unix_ms();
         let retention = Retention::total(&config);
+
+        // While nothing is uploaded, retention must apply to the local segments themselves.
         let mut start = log.earliest_offset();
         if base.entries.is_empty()
             && (config.remote_log_copy_disable || self.remote.tiering.unprepared_broker().is_some())
@@ -329,11 +365,12 @@ impl Round<'_> {
 
         self.writer.garbage = self.writer.garbage.max(Some(SweepScope::Expired));
         let manifest = self.commit(manifest).await?;
+
         let mut lag = self.remote.delete_lag.lock();
-        *lag = (
-            lag.0 + base.objects() - manifest.objects(),
-            lag.1 + base.size() - manifest.size(),
-        );
+        *lag = Lag {
+            count: lag.count + base.objects() - manifest.objects(),
+            bytes: lag.bytes + base.size() - manifest.size(),
+        };
         Ok(manifest)
     }
 
@@ -351,19 +388,27 @@ impl Round<'_> {
         Ok(())
     }
 
+    /// Writes the manifest to the bucket, and shows it to readers.
     fn commit(&mut self, mut manifest: Manifest) -> Pending<'_, Arc<Manifest>> {
         Box::pin(async move {
             let remote = self.remote;
+            // After a failure, only the bucket knows whether the commit has happened.
             self.writer.detach();
+
             manifest.epochs = remote.log.leader_epochs();
             manifest.epochs.retain(|(_, start)| *start < manifest.end.0);
-            // As a follower's, the log may have changed while it was read.
+
+            // If this replica has become a follower, its log may have been truncated while it was
+            // read.
             if !self.partition.leads() {
                 return Err(Error::Conflict);
             }
+
+            // A partition that has never uploaded anything needs no manifest in the bucket.
             if manifest.number > 0 || !manifest.entries.is_empty() {
                 manifest = remote.watched(remote.archive.commit(manifest)).await?;
             }
+
             let manifest = Arc::new(manifest);
             self.publish(manifest.clone()).await?;
             Ok(self.writer.base.insert(manifest).clone())
@@ -388,6 +433,8 @@ impl Round<'_> {
             .await
     }
 
+    /// Deletes garbage. While restore points may need it, the sweep is only noted in the bucket,
+    /// and runs once these points have expired.
     async fn sweep(&mut self) -> Result<(), Error> {
         let writer = &mut *self.writer;
         let remote = self.remote;
@@ -433,12 +480,13 @@ impl Round<'_> {
         }
 
         writer.garbage = None;
-        *remote.delete_lag.lock() = (0, 0);
+        *remote.delete_lag.lock() = Lag::default();
         Ok(())
     }
 }
 
-/// Moves a cut before the transactions that cross it, as far as the disk has their records. They may end otherwise in this log.
+/// Moves a cut before the transactions that cross it, as far as the disk has their records. They
+/// may have another outcome in this log than in the tier.
 fn before_transactions(log: &Log, cut: Offset) -> Result<Offset, storage::Error> {
     let open = log
         .active_producers()

@@ -1,5 +1,6 @@
-//! What the tier changes in a local log: it closes expired segments, and lets a follower begin behind them.
-use super::{Follower, RemoteLog, trim::Trim};
+//! The follower's task, and the tier's changes to a local log: it closes expired segments, and lets
+//! a follower begin after the records that only the tier has.
+use super::{Backlog, Follower, RemoteLog, trim::Trim};
 use crate::{context::clock::unix_ms, partitions::live_settings};
 use base::Offset;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
@@ -9,40 +10,40 @@ use tier::{Archive, Error, Manifest, Pending, policy::Retention};
 /// What a follower's task keeps from one round to the next.
 #[derive(Debug, Default)]
 pub(super) struct FollowerState {
-    /// Of a compacted topic, it reads the manifest once for each new segment. This is the end of the last one.
+    /// The end of the last closed segment when the manifest was read. For a compacted topic, the
+    /// follower reads it once for each new segment, to learn of compactions.
     polled_end: Offset,
-    /// It deletes segments a round after they have expired, so that the leader has usually read their objects back.
+    /// The end of the expired segments in the previous round. Deleting one round late means that
+    /// the leader has usually verified their objects.
     expired_end: Offset,
 }
 
 impl RemoteLog {
-    /// Does what is due on a follower. Returns whether there may be more.
-    pub(super) async fn follow(
+    /// Runs one round on a follower.
+    pub(super) async fn run_follower_round(
         &self,
         followed: &Arc<dyn Follower>,
         state: &mut FollowerState,
-    ) -> Result<bool, Error> {
+    ) -> Result<Backlog, Error> {
         if !self.log.is_tiered() {
-            return Ok(false);
+            return Ok(Backlog::Empty);
         }
+
         let leader_start = *self.leader_start.lock();
         if let Some(leader_start) =
             leader_start.filter(|start| lacks_records_before(&self.log, *start))
         {
             self.counters.resume_requests.fetch_add(1, Relaxed);
-            return self
-                .resume(followed, leader_start)
-                .await
-                .map(|()| false)
-                .inspect_err(|_| {
-                    self.counters.resume_errors.fetch_add(1, Relaxed);
-                });
+            self.resume(followed, leader_start).await.inspect_err(|_| {
+                self.counters.resume_errors.fetch_add(1, Relaxed);
+            })?;
+            return Ok(Backlog::Empty);
         }
 
         *self.leader_start.lock() = None;
         self.roll_if_expired().await?;
         if self.tiering.unprepared_broker().is_some() {
-            return Ok(false);
+            return Ok(Backlog::Empty);
         }
 
         let segments = self.on_log(Log::segment_facts).await?;
@@ -50,28 +51,32 @@ impl RemoteLog {
             .iter()
             .nth_back(1)
             .map_or(Offset::NONE, |segment| segment.end);
-        let may_be_clean = self.config().cleanup_policy.compact && state.polled_end != closed_end;
+        let may_be_compacted =
+            self.config().cleanup_policy.compact && state.polled_end != closed_end;
+
         let expired_end = self.expired_end(&segments);
+        let previously_expired_end = std::mem::replace(&mut state.expired_end, expired_end);
         let trim = Trim {
             leader_epoch: followed.leader_epoch(),
             segments: &segments,
-            expired_end: std::mem::replace(&mut state.expired_end, expired_end).min(expired_end),
-            clean_end: if may_be_clean {
+            expired_end: previously_expired_end.min(expired_end),
+            clean_end: if may_be_compacted {
                 closed_end
             } else {
                 Offset::NONE
             },
-            own: None,
+            leader_manifest: None,
         };
 
-        let has_more = self.trim(trim).await?;
-        if may_be_clean && !has_more {
+        let backlog = self.trim(trim).await?;
+        if may_be_compacted && backlog == Backlog::Empty {
             state.polled_end = closed_end;
         }
-        Ok(has_more)
+        Ok(backlog)
     }
 
-    /// Closes an active segment that is beyond the local retention, so that it can be uploaded and deleted.
+    /// Closes an active segment that is beyond the local retention, so that it can be uploaded and
+    /// deleted.
     pub(super) async fn roll_if_expired(&self) -> Result<(), Error> {
         let retention = Retention::local(&self.config());
         self.on_log(move |log| {
@@ -86,6 +91,7 @@ impl RemoteLog {
         .await
     }
 
+    /// Lets a follower continue at an offset that the leader still has on its disk.
     async fn resume(
         &self,
         followed: &Arc<dyn Follower>,
@@ -94,9 +100,9 @@ impl RemoteLog {
         let manifest = self.load_manifest().await?.filter(|manifest| {
             manifest.leader_epoch == followed.leader_epoch() && manifest.end >= leader_start
         });
-
-        // Otherwise the leader has not taken it over yet.
+        // Without such a manifest, the leader has not taken the tier over yet.
         let manifest = manifest.ok_or(Error::Conflict)?;
+
         let takes_only_tail = self.log.size_in_bytes() == 0
             && live_settings::flag(
                 &self.tiering.node,
@@ -110,17 +116,25 @@ impl RemoteLog {
         let resumption = self
             .watched(resumption(&self.archive, &manifest, from))
             .await?;
+
         let followed = followed.clone();
         let resume = move |log: &Log| {
             if !lacks_records_before(log, leader_start) {
                 return Ok(());
             }
+
             if manifest.common_end(&log.leader_epochs(), log.log_end_offset()) >= leader_start {
-                // The tier has what is damaged here. The later records stay, since they may be needed in an election.
+                // The tier has what is damaged here. The later records stay, since they may be
+                // needed in an election.
                 log.set_high_watermark(leader_start.max(log.high_watermark()));
                 return log.delete_tiered(leader_start, unix_ms()).map(drop);
             }
-            tracing::info!(partition = %log.partition(), offset = %resumption.end, "the replica begins behind the remote tier");
+
+            tracing::info!(
+                partition = %log.partition(),
+                offset = %resumption.end,
+                "the replica begins behind the remote tier"
+            );
             log.resume_behind_tier(&resumption)
         };
         self.on_log(move |_| followed.change_log(&resume)).await
@@ -128,10 +142,11 @@ impl RemoteLog {
 }
 
 fn lacks_records_before(log: &Log, offset: Offset) -> bool {
-    log.log_end_offset() < offset || log.has_gap() && log.log_start_offset() < offset
+    log.log_end_offset() < offset || (log.has_gap() && log.log_start_offset() < offset)
 }
 
-/// Returns where a log can begin. A damaged snapshot must not keep the partition from having replicas.
+/// Returns where a log can begin. A damaged snapshot must not keep the partition from having
+/// replicas.
 pub(super) fn resumption<'a>(
     archive: &'a Archive,
     manifest: &'a Manifest,
@@ -140,7 +155,11 @@ pub(super) fn resumption<'a>(
     Box::pin(async move {
         match archive.resumption(manifest, from).await {
             Err(error @ Error::Damaged(_)) => {
-                tracing::error!(%error, "a replica begins without the state of earlier producers, so it would not recognise their repeated batches");
+                tracing::error!(
+                    %error,
+                    "a replica begins without the state of earlier producers, so it would not \
+                     recognise their repeated batches"
+                );
                 Ok(Resumption {
                     start: manifest.start,
                     end: manifest.end,

@@ -1,18 +1,21 @@
 //! Pure: how far a reader may read ahead.
 //!
-//! A distant store needs many requests at once. With a near one they only cost memory and CPU time, on both sides.
+//! A distant store needs many requests at once. With a near one they only cost memory and CPU time,
+//! on both sides.
 use std::time::{Duration, Instant};
 
 const MIN_BYTES: u64 = 16 << 20;
 const MAX_BYTES: u64 = 96 << 20;
-/// Generous, because a block takes several times as long as an index.
+/// Bytes of read-ahead for each millisecond of an index read. It is generous, because a block takes
+/// several times as long as an index.
 const BYTES_PER_MS: u64 = 8 << 20;
-/// The age at which a latency gives way to a longer one.
+/// After this time, a measured latency is replaced even by a longer one.
 const LIFETIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct ReadAheadLimit {
-    /// The shortest recent read of an index, and its end. Longer ones have waited behind blocks.
+    /// The shortest recent read of an index, and when it ended. Longer reads have queued after
+    /// blocks, so they do not show the store's distance.
     min_latency: Option<(Duration, Instant)>,
 }
 

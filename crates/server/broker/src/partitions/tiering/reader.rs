@@ -1,9 +1,9 @@
 //! Reads records from the tier, and finds them by time.
 //!
-//! These futures only look into the cache and start loads, which go on without them. So a fetch polls one once, serves its other
-//! partitions, and is woken when a load has ended.
+//! These futures only look into the cache and start loads, which go on without them. So a fetch
+//! polls one once, serves its other partitions, and is woken when a load has ended.
 use super::{
-    RemoteLog,
+    READER_THREAD, RemoteLog,
     cache::{Piece, Priority, Slot},
 };
 use base::{LeaderEpoch, Offset};
@@ -17,10 +17,14 @@ use std::{
 use storage::{AbortedTransaction, FetchedRecords, Read, TimestampedOffset};
 use tier::{BLOCK_BYTES, Block, BlockBatches, Entry, Error, Index, Manifest, Walk};
 
+/// The factor by which the read-ahead window grows with each block that is used.
+const READ_AHEAD_GROWTH: u64 = 4;
+/// A minimum timestamp that every object meets.
+const ANY_TIME: i64 = i64::MIN;
 const MAX_READ_AHEAD_OBJECTS: usize = 48;
-/// Fewer bytes are copied, so that a response does not keep a whole block in memory.
+/// A smaller result is copied, so that a response does not keep a whole block in memory.
 const MIN_SHARED_BYTES: usize = 256 << 10;
-/// Time between two looks for room in the cache.
+/// Time between two attempts to find room in a full cache.
 const ROOM_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Batches, and the aborted transactions among them.
@@ -29,7 +33,8 @@ pub(crate) type TierRecords = (FetchedRecords, Vec<AbortedTransaction>);
 type Reading<'a, T> = bucket::Pending<'a, Result<T, storage::Error>>;
 
 impl RemoteLog {
-    /// Like [`Self::read`], if that need not wait. Otherwise the partition's waiters are woken when there is news.
+    /// Like [`Self::read`], if that need not wait. Otherwise the partition's waiters are woken when
+    /// a load has ended.
     pub(crate) fn try_read(
         self: &Arc<Self>,
         read: Read,
@@ -55,7 +60,7 @@ impl RemoteLog {
             let found = reader
                 .read(read)
                 .await
-                .map_err(|error| self.failed(&error))?;
+                .map_err(|error| self.read_error(&error))?;
             self.counters.fetch_requests.fetch_add(1, Relaxed);
             self.counters
                 .fetch_bytes
@@ -64,8 +69,8 @@ impl RemoteLog {
         })
     }
 
-    /// Returns the first record below the local start whose time is at least `timestamp`. Search the local log before this, since
-    /// its start moves.
+    /// Returns the first record below the local start whose time is at least `timestamp`. Search
+    /// the local log before this, since its start moves.
     pub(crate) fn offset_for_timestamp(
         self: &Arc<Self>,
         timestamp: i64,
@@ -78,11 +83,12 @@ impl RemoteLog {
                 .await?
                 .find_time(timestamp)
                 .await
-                .map_err(|error| self.failed(&error))
+                .map_err(|error| self.read_error(&error))
         })
     }
 
-    /// Returns the first record with the greatest time below the local start, unless that time is less than `minimum`.
+    /// Returns the first record with the greatest time below the local start, unless that time is
+    /// less than `minimum`.
     pub(crate) fn max_timestamp(
         self: &Arc<Self>,
         minimum: i64,
@@ -96,7 +102,7 @@ impl RemoteLog {
                 .await?
                 .greatest_time(minimum.max(0))
                 .await
-                .map_err(|error| self.failed(&error))?;
+                .map_err(|error| self.read_error(&error))?;
             self.offset_for_timestamp(greatest).await
         })
     }
@@ -110,9 +116,9 @@ impl RemoteLog {
             }
             let failure = self.problems.lock().step.clone();
             if let Some(error) = failure {
-                return Err(self.failed(&error));
+                return Err(self.read_error(&error));
             }
-            self.wanted.notify_one();
+            self.manifest_wanted.notify_one();
             // The sender lives in `self`.
             let _ = changes.changed().await;
         }
@@ -125,8 +131,9 @@ impl RemoteLog {
         })
     }
 
-    /// Damage is reported as that of a local log. All else becomes an error after which clients try again.
-    fn failed(&self, error: &Error) -> storage::Error {
+    /// Damage is reported as that of a local log. All else becomes an error after which clients try
+    /// again.
+    fn read_error(&self, error: &Error) -> storage::Error {
         self.counters.fetch_errors.fetch_add(1, Relaxed);
         let path = self.tiering.store.to_string().into();
         let why = error.to_string();
@@ -145,6 +152,7 @@ impl RemoteLog {
     }
 }
 
+/// Reads the tier as one version of the manifest describes it.
 #[derive(Clone)]
 struct Reader {
     remote: Arc<RemoteLog>,
@@ -158,10 +166,11 @@ impl Reader {
             ..self.remote.log.log_start_offset()
     }
 
+    /// Returns batches from the one block that has the offset.
     async fn read(&self, read: Read) -> Result<TierRecords, Error> {
         let mut walk = Walk::new(&self.manifest.entries, read.from);
         let entry = self
-            .next(&mut walk, i64::MIN)
+            .next_object(&mut walk, ANY_TIME)
             .await?
             .ok_or(Error::Conflict)?;
         if read.from < entry.start {
@@ -175,24 +184,14 @@ impl Reader {
         let index = self.index(&entry).await?;
         if let Some(block) = index.blocks_from(read.from).first() {
             let slot = self.slot(&entry, Some(*block)).await;
-            let window = slot.read_ahead_bytes.swap(0, Relaxed);
-            let reader = self.clone();
             let end = block.end.min(entry.end);
-            if window > 0 && !self.remote.tiering.is_slow() {
-                self.remote.tiering.spawn(
-                    "tier-reader",
-                    Box::pin(async move {
-                        reader.read_ahead(end, window).await;
-                    }),
-                );
-            }
+            self.start_read_ahead(&slot, end);
 
             let mut found = batches(&slot).await?.read(read);
             if found.size < MIN_SHARED_BYTES {
-                found
-                    .chunks
-                    .iter_mut()
-                    .for_each(|chunk| *chunk = Bytes::copy_from_slice(chunk));
+                for chunk in &mut found.chunks {
+                    *chunk = Bytes::copy_from_slice(chunk);
+                }
             }
 
             slot.is_spent.store(found.next_offset >= end, Relaxed);
@@ -201,24 +200,20 @@ impl Reader {
                 return Ok((found, aborted));
             }
         }
-        Ok((self.cover(read), Vec::new()))
+        Ok((self.cover_gap(read), Vec::new()))
     }
 
-    /// Returns an empty batch, which leads a reader past offsets whose records compaction has removed.
-    fn cover(&self, read: Read) -> FetchedRecords {
+    /// Returns an empty batch, which leads a reader past offsets whose records compaction has
+    /// removed.
+    fn cover_gap(&self, read: Read) -> FetchedRecords {
         let log = &self.remote.log;
         let epoch = log.epoch_at(read.from).unwrap_or(LeaderEpoch::NONE);
         let end = log
             .end_offset_for_epoch(epoch)
             .map_or(Offset::MAX, |end| end.end_offset)
             .min(read.upper_bound);
-        let header = storage::empty_batch(
-            read.from,
-            i32::try_from(end - read.from - 1)
-                .unwrap_or(i32::MAX)
-                .max(0),
-            epoch,
-        );
+        let last_offset_delta = i32::try_from(end - read.from - 1).unwrap_or(i32::MAX);
+        let header = storage::empty_batch(read.from, last_offset_delta.max(0), epoch);
 
         let chunks = vec![Bytes::copy_from_slice(&header.to_bytes())];
         FetchedRecords {
@@ -230,16 +225,33 @@ impl Reader {
         }
     }
 
-    /// Loads the blocks from an offset on. It stops at the first obstacle, which the reader then meets by itself.
+    /// Reads ahead in the background, if this is the first reader of the slot's block.
+    fn start_read_ahead(&self, slot: &Slot, block_end: Offset) {
+        let tiering = &self.remote.tiering;
+        let window = slot.read_ahead_bytes.swap(0, Relaxed);
+        if window == 0 || tiering.is_slow() {
+            return;
+        }
+
+        let reader = self.clone();
+        let task = async move {
+            reader.read_ahead(block_end, window).await;
+        };
+        tiering.spawn(READER_THREAD, Box::pin(task));
+    }
+
+    /// Loads about `window` bytes of blocks from an offset on. It stops silently at an error or a
+    /// full cache, which the reader then meets by itself.
     async fn read_ahead(&self, from: Offset, window: u64) -> Option<()> {
         let mut walk = Walk::new(&self.manifest.entries, from);
         let mut entries = Vec::new();
         let mut bytes = 0;
 
-        // All indexes at once, and further than the blocks, so that their latency is hidden too.
+        // The indexes are requested together, and further ahead than the blocks, so that their
+        // latency is hidden too.
         while bytes < 2 * window
             && entries.len() < MAX_READ_AHEAD_OBJECTS
-            && let Some(entry) = self.next(&mut walk, i64::MIN).await.ok()?
+            && let Some(entry) = self.next_object(&mut walk, ANY_TIME).await.ok()?
             && entry.start < self.offsets().end
         {
             self.load(&entry, None, Priority::Index)?;
@@ -248,13 +260,8 @@ impl Reader {
         }
 
         // Read-ahead begins with one block, and grows with each block that a reader uses.
-        let next_window = self
-            .remote
-            .tiering
-            .read_ahead
-            .lock()
-            .bytes()
-            .min(4 * window);
+        let max_window = self.remote.tiering.read_ahead.lock().bytes();
+        let next_window = max_window.min(READ_AHEAD_GROWTH * window);
 
         let mut left = window;
         for entry in &entries {
@@ -271,7 +278,7 @@ impl Reader {
         let Range { start, end } = self.offsets();
         let mut walk = Walk::new(&self.manifest.entries, start);
         while let Some(entry) = self
-            .next(&mut walk, timestamp)
+            .next_object(&mut walk, timestamp)
             .await?
             .filter(|entry| entry.start < end)
         {
@@ -288,10 +295,10 @@ impl Reader {
                     .await;
 
                 // The first record of that time may be a lost one.
-                let is_next = |hole: &&Range<Offset>| {
+                let ends_at_found = |hole: &&Range<Offset>| {
                     hole.end > start && found.is_some_and(|found| found.offset == hole.end)
                 };
-                if let Some(hole) = self.manifest.holes.iter().find(is_next) {
+                if let Some(hole) = self.manifest.holes.iter().find(ends_at_found) {
                     return Err(Error::Missing(hole.clone()));
                 }
                 if found.is_some() {
@@ -302,7 +309,8 @@ impl Reader {
         Ok(None)
     }
 
-    /// The first object may have deleted records, which do not count.
+    /// Returns the greatest timestamp in the tier, and at least `minimum`. The first object may
+    /// have deleted records, which do not count, so only its blocks are read.
     async fn greatest_time(&self, minimum: i64) -> Result<i64, Error> {
         let start = self.offsets().start;
         let whole = self
@@ -316,7 +324,7 @@ impl Reader {
         let mut walk = Walk::new(&self.manifest.entries, start);
 
         while greatest < i64::MAX
-            && let Some(entry) = self.next(&mut walk, greatest + 1).await?
+            && let Some(entry) = self.next_object(&mut walk, greatest + 1).await?
         {
             if entry.start >= start {
                 greatest = entry.max_timestamp;
@@ -324,11 +332,8 @@ impl Reader {
             }
             for block in self.index(&entry).await?.blocks_from(start).iter().rev() {
                 if block.max_timestamp > greatest {
-                    greatest = greatest.max(
-                        self.block_once(&entry, *block)
-                            .await?
-                            .max_timestamp(start..entry.end),
-                    );
+                    let batches = self.block_once(&entry, *block).await?;
+                    greatest = greatest.max(batches.max_timestamp(start..entry.end));
                 }
             }
         }
@@ -336,7 +341,7 @@ impl Reader {
     }
 
     /// Returns the next object with a record whose time is at least `timestamp`.
-    async fn next(&self, walk: &mut Walk, timestamp: i64) -> Result<Option<Entry>, Error> {
+    async fn next_object(&self, walk: &mut Walk, timestamp: i64) -> Result<Option<Entry>, Error> {
         loop {
             let page = match walk.find(|entry| entry.max_timestamp >= timestamp) {
                 Some(entry) if entry.is_page() => entry,
@@ -356,43 +361,44 @@ impl Reader {
         Ok(index)
     }
 
+    /// Loads a block for a single use, so the cache may evict it at once.
     async fn block_once(&self, entry: &Entry, block: Block) -> Result<Arc<BlockBatches>, Error> {
         let slot = self.slot(entry, Some(block)).await;
         slot.is_spent.store(true, Relaxed);
         batches(&slot).await
     }
 
+    /// Like [`Self::load`], but waits until the cache has room.
     async fn slot(&self, entry: &Entry, block: Option<Block>) -> Arc<Slot> {
+        let priority = match block {
+            Some(_) => Priority::Records,
+            None => Priority::Index,
+        };
+
         loop {
-            match self.load(
-                entry,
-                block,
-                if block.is_some() {
-                    Priority::Records
-                } else {
-                    Priority::Index
-                },
-            ) {
+            match self.load(entry, block, priority) {
                 Some(slot) => return slot,
                 None => tokio::time::sleep(ROOM_INTERVAL).await,
             }
         }
     }
 
-    /// Has a block loaded, or else the entry's index or page, if the cache lacks it and has room.
+    /// Returns the cache's slot for a block, or without one for the entry's index or page. Starts
+    /// the load if the slot is new. Returns `None` if the cache has no room.
     fn load(&self, entry: &Entry, block: Option<Block>, priority: Priority) -> Option<Arc<Slot>> {
         let tiering = &self.remote.tiering;
         let extent = block.map_or(entry.index, |block| block.extent);
         let (slot, is_new) = tiering
             .cache
             .slot(&entry.key, extent, priority, Instant::now())?;
+
         if is_new {
             slot.read_ahead_bytes.store(BLOCK_BYTES as u64, Relaxed);
             let reader = self.clone();
             let entry = entry.clone();
             let slot = slot.clone();
             tiering.spawn(
-                "tier-reader",
+                READER_THREAD,
                 Box::pin(async move {
                     let piece = reader.request(&entry, block).await;
                     drop(slot.loaded.set((piece, Instant::now())));
@@ -403,50 +409,18 @@ impl Reader {
         Some(slot)
     }
 
+    /// Reads a piece from the bucket, within the limits on rate and concurrency.
     async fn request(&self, entry: &Entry, block: Option<Block>) -> Result<Piece, Error> {
         let remote = &self.remote;
-        let archive = &self.remote.archive;
         let tiering = &self.remote.tiering;
         let extent = block.map_or(entry.index, |block| block.extent);
         tiering
-            .keep_pace(&tiering.fetch_pace, extent.length.into())
+            .throttle(&tiering.fetch_limiter, extent.length.into())
             .await;
 
         let _permit = tiering.reads.acquire().await;
-        let request = async {
-            let piece = match &block {
-                Some(block) => archive
-                    .block(entry, block)
-                    .await
-                    .map(|batches| Piece::Block(batches.into())),
-                None if entry.is_page() => archive
-                    .page(entry)
-                    .await
-                    .map(|entries| Piece::Page(entries.into())),
-                None => archive
-                    .index(entry)
-                    .await
-                    .map(|index| Piece::Index(index.into())),
-            };
-
-            // A later manifest may have dropped the object, which is no damage.
-            if matches!(piece, Err(Error::Damaged(_))) {
-                let latest = tiering
-                    .load_manifest(archive)
-                    .await?
-                    .map(|latest| latest.number);
-                if latest != Some(self.manifest.number) {
-                    remote
-                        .is_stale
-                        .fetch_or(latest != remote.manifest().map(|own| own.number), Relaxed);
-                    return Err(Error::Conflict);
-                }
-            }
-            piece
-        };
-
         let begun = Instant::now();
-        let piece = remote.watched(Box::pin(request)).await;
+        let piece = remote.watched(Box::pin(self.download(entry, block))).await;
         if matches!(piece, Ok(Piece::Index(_))) {
             tiering
                 .read_ahead
@@ -455,6 +429,40 @@ impl Reader {
         }
 
         remote.note_read(entry, block.as_ref(), piece.as_ref().err());
+        piece
+    }
+
+    async fn download(&self, entry: &Entry, block: Option<Block>) -> Result<Piece, Error> {
+        let remote = &self.remote;
+        let archive = &self.remote.archive;
+        let tiering = &self.remote.tiering;
+        let piece = match &block {
+            Some(block) => archive
+                .block(entry, block)
+                .await
+                .map(|batches| Piece::Block(batches.into())),
+            None if entry.is_page() => archive
+                .page(entry)
+                .await
+                .map(|entries| Piece::Page(entries.into())),
+            None => archive
+                .index(entry)
+                .await
+                .map(|index| Piece::Index(index.into())),
+        };
+
+        // A later manifest may have dropped the object, which is no damage.
+        if matches!(piece, Err(Error::Damaged(_))) {
+            let latest = tiering
+                .load_manifest(archive)
+                .await?
+                .map(|latest| latest.number);
+            if latest != Some(self.manifest.number) {
+                let published = remote.manifest().map(|manifest| manifest.number);
+                remote.is_stale.fetch_or(latest != published, Relaxed);
+                return Err(Error::Conflict);
+            }
+        }
         piece
     }
 }

@@ -1,5 +1,9 @@
-//! The remote tier of one replica, for as long as the replica has one role, and the loop of its task.
-use super::{Counters, Role, Tiering, leader::Writer, local::FollowerState, problems::Problems};
+//! The remote tier of one replica, for as long as the replica has one role, and the loop of its
+//! task.
+use super::{
+    Backlog, Counters, Role, Tiering, WRITER_THREAD, leader::Writer, local::FollowerState,
+    problems::Problems,
+};
 use crate::partitions::Key;
 use base::{NodeId, Offset};
 use config::TopicConfig;
@@ -15,7 +19,7 @@ use storage::Log;
 use tier::{Archive, Error, Manifest, Pending};
 use tokio::sync::{Notify, watch};
 
-/// A request that takes longer is a problem, though it goes on.
+/// A request that takes longer is reported as a problem, but not cancelled.
 const SLOW: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
@@ -26,27 +30,36 @@ pub(crate) struct RemoteLog {
     pub(super) counters: Arc<Counters>,
     pub(super) role: Role,
     config: Mutex<Arc<TopicConfig>>,
-    /// What the leader's readers go by.
+    /// The manifest that the leader's readers use. `None` until it is loaded, and on a follower.
     pub(super) manifest: watch::Sender<Option<Arc<Manifest>>>,
     /// The bucket was seen to have another manifest.
     pub(super) is_stale: AtomicBool,
     /// The bucket has lost the object with this offset, which the disk still has.
     pub(super) lost_from: Mutex<Option<Offset>>,
     /// A reader waits for the manifest.
-    pub(super) wanted: Notify,
+    pub(super) manifest_wanted: Notify,
     /// Where the leader's disk begins, if this follower needs earlier records.
     pub(super) leader_start: Mutex<Option<Offset>>,
-    /// The closed segments that are not uploaded, and their bytes.
-    pub copy_lag: Mutex<(u64, u64)>,
-    /// The expired objects that are not deleted, and their bytes.
-    pub delete_lag: Mutex<(u64, u64)>,
+    /// The closed segments that are not uploaded.
+    pub copy_lag: Mutex<Lag>,
+    /// The expired objects that are not deleted.
+    pub delete_lag: Mutex<Lag>,
     pub(super) problems: Mutex<Problems>,
+    /// Ends the task's pause.
     pub(super) changed: Notify,
     ended: Notify,
 }
 
+/// Segments or objects that wait for the task, for the metrics.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Lag {
+    pub count: u64,
+    pub bytes: u64,
+}
+
 impl RemoteLog {
-    /// Starts the task. For a topic that is no longer tiered, it deletes what is left in the bucket.
+    /// Starts the task. For a topic that is no longer tiered, it deletes what is left in the
+    /// bucket.
     pub(crate) fn start(
         tiering: &Arc<Tiering>,
         (config, counters): (&Arc<TopicConfig>, &Arc<Counters>),
@@ -64,7 +77,7 @@ impl RemoteLog {
             manifest: watch::Sender::new(None),
             is_stale: AtomicBool::new(false),
             lost_from: Mutex::default(),
-            wanted: Notify::new(),
+            manifest_wanted: Notify::new(),
             leader_start: Mutex::default(),
             copy_lag: Mutex::default(),
             delete_lag: Mutex::default(),
@@ -75,7 +88,7 @@ impl RemoteLog {
 
         let task = remote.clone();
         tiering.spawn(
-            "tier-writer",
+            WRITER_THREAD,
             Box::pin(async move {
                 tokio::select! {
                     biased;
@@ -87,7 +100,7 @@ impl RemoteLog {
         remote
     }
 
-    /// Takes over the topic's settings, and looks for work at once.
+    /// Applies the topic's settings, and starts a round at once.
     pub(crate) fn configure(&self, config: &Arc<TopicConfig>) {
         self.config.lock().clone_from(config);
         self.changed.notify_one();
@@ -97,7 +110,8 @@ impl RemoteLog {
         self.ended.notify_one();
     }
 
-    /// Whether a leader's log start says nothing about the tier. A broker without the store takes its local start for it.
+    /// Whether a leader's log start says nothing about the tier. A broker without the store takes
+    /// its local start for it.
     pub(crate) fn is_unknown_to(&self, leader: NodeId) -> bool {
         self.log.is_tiered()
             && self
@@ -131,23 +145,28 @@ impl RemoteLog {
         }
     }
 
+    /// Runs rounds until the replica's role is gone.
     async fn run(&self) {
         let mut writer = Writer::default();
         let mut failures = 0_u32;
         let mut follower = FollowerState::default();
         let mut first_failure = Instant::now();
+
         loop {
-            let has_more = match &self.role {
+            let result = match &self.role {
                 Role::Leader(partition) => match partition.upgrade() {
-                    Some(partition) => Box::pin(writer.step(self, &partition)).await,
+                    Some(partition) => Box::pin(writer.run_round(self, &partition)).await,
                     None => return,
                 },
                 Role::Follower(followed) => match followed.upgrade() {
-                    Some(followed) => Box::pin(self.follow(&followed, &mut follower)).await,
+                    Some(followed) => {
+                        Box::pin(self.run_follower_round(&followed, &mut follower)).await
+                    }
                     None => return,
                 },
             };
-            failures = if has_more.is_ok() {
+
+            failures = if result.is_ok() {
                 0
             } else {
                 failures.saturating_add(1)
@@ -156,20 +175,12 @@ impl RemoteLog {
                 first_failure = Instant::now();
             }
 
-            self.note_step(has_more.as_ref().err(), first_failure.elapsed());
-            let tiering = &self.tiering;
-            let pause = match has_more {
-                Ok(true) => continue,
-                Ok(false) => tiering.interval(),
-                Err(_) => {
-                    let max = tiering
-                        .duration("remote.log.manager.task.retry.backoff.max.ms")
-                        .min(tiering.interval().max(Duration::from_secs(1)));
-                    let initial = tiering
-                        .duration("remote.log.manager.task.retry.backoff.ms")
-                        .min(max);
-                    transport::Backoff { initial, max }.wait(failures, rand::random())
-                }
+            self.note_step(result.as_ref().err(), first_failure.elapsed());
+
+            let pause = match result {
+                Ok(Backlog::Remaining) => continue,
+                Ok(Backlog::Empty) => self.tiering.interval(),
+                Err(_) => self.retry_backoff().wait(failures, rand::random()),
             };
 
             let _ = tokio::time::timeout(pause, self.changed.notified()).await;
@@ -179,6 +190,17 @@ impl RemoteLog {
         }
     }
 
+    fn retry_backoff(&self) -> transport::Backoff {
+        let tiering = &self.tiering;
+        let max = tiering
+            .duration("remote.log.manager.task.retry.backoff.max.ms")
+            .min(tiering.interval().max(Duration::from_secs(1)));
+        let initial = tiering
+            .duration("remote.log.manager.task.retry.backoff.ms")
+            .min(max);
+        transport::Backoff { initial, max }
+    }
+
     /// Reads the latest manifest from the bucket.
     pub(super) fn load_manifest(&self) -> Pending<'_, Option<Manifest>> {
         Box::pin(async move {
@@ -186,7 +208,7 @@ impl RemoteLog {
             let _permit = tokio::select! {
                 biased;
                 permit = self.tiering.manifest_reads.acquire() => permit.ok(),
-                () = self.wanted.notified() => None,
+                () = self.manifest_wanted.notified() => None,
             };
             self.watched(self.tiering.load_manifest(&self.archive))
                 .await
@@ -209,6 +231,7 @@ impl RemoteLog {
         }
     }
 
+    /// Works on the local log, on a thread that may wait for the disk.
     pub(super) async fn on_log<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Log) -> Result<T, storage::Error> + Send + 'static,

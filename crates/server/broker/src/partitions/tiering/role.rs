@@ -1,4 +1,5 @@
-//! What the tier's task needs of a replica's role. The role owns the task's handle, so the task has only a weak one of the role.
+//! What the tier's task needs of a replica's role. The role owns the task's handle, so the task has
+//! only a weak one of the role.
 use base::{LeaderEpoch, Offset, TopicId};
 use std::sync::Weak;
 use storage::{Error, Log};
@@ -13,6 +14,7 @@ pub(crate) trait Leader: Send + Sync {
     fn topic_id(&self) -> TopicId;
     fn leader_epoch(&self) -> LeaderEpoch;
     fn leads(&self) -> bool;
+    /// Whether another replica may take over, and bring records that this log has lost.
     fn expects_successor(&self) -> bool;
     fn delete_records(&self, before: Offset) -> Result<(), Error>;
     fn wake_readers(&self);

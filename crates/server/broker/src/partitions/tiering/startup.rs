@@ -1,7 +1,8 @@
 //! Opens the remote store, and makes sure that it is the one of all brokers.
 //!
-//! A store gets a random id when a cluster claims it, and brokers register with that id. So a broker can start during an outage: it
-//! knows the id from the metadata, and compares before its first request.
+//! A store gets a random id when a cluster claims it, and brokers register with that id. So a
+//! broker can start during an outage: it knows the id from the metadata, and compares before its
+//! first request.
 use super::Tiering;
 use crate::context::{
     NodeContext,
@@ -18,8 +19,9 @@ use std::{
 };
 use tier::{Error, catalog};
 
-/// How long the start waits for a store that the cluster has used before, and for a new one.
+/// How long the start waits for a store that the cluster has used before. It goes on without it.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the start waits for a new store. It fails without it.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Tiering {
@@ -33,15 +35,21 @@ impl Tiering {
         let Some(url) = tier::remote_url(settings) else {
             if settings.contains_key("mainstem.remote.url") {
                 tracing::warn!(
-                    "`mainstem.remote.url` has no effect beside `remote.log.storage.system.enable=false`"
+                    "`mainstem.remote.url` has no effect beside \
+                     `remote.log.storage.system.enable=false`"
                 );
             }
-            return match settings.get("remote.log.storage.system.enable").is_some_and(|value| is_true(value)) {
-                true => Err(refusal(
-                    "it is missing beside `remote.log.storage.system.enable=true`, and Mainstem loads no plug-in in Java; set it to s3://BUCKET, gs://BUCKET, az://CONTAINER or file:///FOLDER".to_owned(),
-                )),
-                false => Ok(None),
-            };
+
+            let enable = settings.get("remote.log.storage.system.enable");
+            if enable.is_some_and(|value| is_true(value)) {
+                return Err(refusal(
+                    "it is missing beside `remote.log.storage.system.enable=true`, and Mainstem \
+                     loads no plug-in in Java; set it to s3://BUCKET, gs://BUCKET, az://CONTAINER \
+                     or file:///FOLDER"
+                        .to_owned(),
+                ));
+            }
+            return Ok(None);
         };
 
         let store = tier::open_store(&url, settings, &node.host).map_err(refusal)?;
@@ -54,7 +62,8 @@ impl Tiering {
         Ok(Some(Arc::new(Self::new(node.clone(), store, is_private))))
     }
 
-    /// Refuses a wrong or missing store. Call it when the metadata is there, before the registration.
+    /// Refuses a wrong or missing store. Call it when the metadata is there, before the
+    /// registration.
     pub(crate) async fn check_at_start(
         node: &NodeContext,
         tiering: Option<&Self>,
@@ -69,15 +78,18 @@ impl Tiering {
         // While no topic is tiered, a cluster that has stopped may change its store.
         let is_in_use = stores().next().is_some() && has_tiered_topic(&image);
         let required = stores()
-            .find(|(broker, _)| is_in_use || broker.id != node.node_id && broker.is_active())
+            .find(|(broker, _)| is_in_use || (broker.id != node.node_id && broker.is_active()))
             .map(|(broker, id)| (broker.id, id));
+
         let Some(tiering) = tiering else {
-            return match is_in_use && node.config.node.process_roles.broker {
-                true => Err(refusal(
-                    "it is not set or turned off, and topics have `remote.storage.enable=true`; set it as it was when they were tiered".to_owned(),
-                )),
-                false => Ok(()),
-            };
+            if is_in_use && node.config.node.process_roles.broker {
+                return Err(refusal(
+                    "it is not set or turned off, and topics have `remote.storage.enable=true`; \
+                     set it as it was when they were tiered"
+                        .to_owned(),
+                ));
+            }
+            return Ok(());
         };
 
         let known = required
@@ -88,6 +100,7 @@ impl Tiering {
         } else {
             FIRST_TIMEOUT
         };
+
         let outage = match tokio::time::timeout(timeout, tiering.identify(required)).await {
             Ok(Ok(id)) => {
                 node.store_id.get_or_init(|| id);
@@ -115,25 +128,27 @@ impl Tiering {
         Ok(())
     }
 
+    /// Returns the id of the store, and claims it if it is new. `required` is a broker, and the id
+    /// with which that has registered.
     async fn identify(&self, required: Option<(NodeId, &str)>) -> Result<String, Error> {
         let store = &self.store;
         let cluster_id = &*self.node.cluster_id;
-        let found = match self.is_private {
-            true => Some(format!("of-node-{}", self.node.node_id)),
-            false => {
-                if required.is_none() {
-                    store.prepare().await?;
-                }
-                match store.is_missing_folder().await {
-                    true => None,
-                    false => catalog::store_id(store, cluster_id).await?,
-                }
-            }
+        if !self.is_private && required.is_none() {
+            store.prepare().await?;
+        }
+
+        let found = if self.is_private {
+            Some(format!("of-node-{}", self.node.node_id))
+        } else if store.is_missing_folder().await {
+            None
+        } else {
+            catalog::store_id(store, cluster_id).await?
         };
 
         if let Some((broker, _)) = required.filter(|(_, id)| found.as_deref() != Some(*id)) {
             return Err(Error::WrongStore(format!(
-                "{store} is not the store with which broker {broker} has registered; give all brokers the same one, or copy all its objects here"
+                "{store} is not the store with which broker {broker} has registered; give all \
+                 brokers the same one, or copy all its objects here"
             )));
         }
 
@@ -167,7 +182,8 @@ impl Tiering {
             id if self.is_private || id.as_ref() == self.node.store_id.get() => {}
             _ => {
                 return Err(Error::WrongStore(format!(
-                    "{store} is not this cluster's store: its object `cluster` is missing or another one"
+                    "{store} is not this cluster's store: its object `cluster` is missing or \
+                     another one"
                 )));
             }
         }

@@ -1,12 +1,13 @@
 //! Deletes local segments whose objects were read back from the bucket and found intact.
-use super::RemoteLog;
+use super::{Backlog, RemoteLog};
 use crate::context::clock::unix_ms;
 use base::{LeaderEpoch, Offset};
 use std::sync::atomic::Ordering::Relaxed;
 use storage::{Log, SegmentFacts};
 use tier::{Entry, Error, Manifest, Pending, policy::Retention};
 
-/// A round ends with the segment that reaches this. It is twice what a round uploads, so a backlog shrinks and holds up no commit for long.
+/// A round ends with the segment that reaches this size. It is twice what a round uploads, so that
+/// a backlog shrinks but delays no commit for long.
 const ROUND_BYTES: u64 = 2 * super::upload::COMMIT_BYTES;
 
 /// What a replica wants to delete.
@@ -18,8 +19,8 @@ pub(super) struct Trim<'a> {
     pub expired_end: Offset,
     /// The highest possible end of the compacted records.
     pub clean_end: Offset,
-    /// The leader's manifest, which saves a request while nothing can go.
-    pub own: Option<&'a Manifest>,
+    /// Set on the leader. It saves a request while nothing can be deleted.
+    pub leader_manifest: Option<&'a Manifest>,
 }
 
 impl RemoteLog {
@@ -37,27 +38,30 @@ impl RemoteLog {
             .map_or(Offset::NONE, |segment| segment.end)
     }
 
-    /// Deletes local records that are expired, compacted or damaged, as far as the manifest in the bucket covers them. Returns whether
-    /// there may be more.
-    pub(super) fn trim<'a>(&'a self, trim: Trim<'a>) -> Pending<'a, bool> {
+    /// Deletes local records that are expired, compacted or damaged, as far as the manifest in the
+    /// bucket covers them.
+    pub(super) fn trim<'a>(&'a self, trim: Trim<'a>) -> Pending<'a, Backlog> {
         let Trim {
             leader_epoch,
             segments,
             expired_end,
             clean_end,
-            own,
+            leader_manifest,
         } = trim;
         Box::pin(async move {
             let log = &self.log;
             let local = log.log_start_offset()..log.high_watermark();
-            let gap = if log.has_gap() && own.is_some() {
+            let gap = if log.has_gap() && leader_manifest.is_some() {
                 self.on_log(Log::first_gap).await?
             } else {
                 None
             };
             let round_end = round_end(segments, local.start);
             let limit = round_end.min(log.pinned_from().unwrap_or(local.end));
-            let deletable = |manifest: Option<&Manifest>| {
+
+            // Returns the offset up to which a manifest allows deleting. Without one it assumes the
+            // best case, which tells whether a request is worth it.
+            let deletable_end = |manifest: Option<&Manifest>| {
                 let covered = manifest.map_or(local.end, |manifest| {
                     manifest.covered_end(&log.leader_epochs(), local.clone())
                 });
@@ -72,25 +76,23 @@ impl RemoteLog {
                     .max()
             };
 
-            if deletable(own).is_none() {
-                return Ok(false);
+            if deletable_end(leader_manifest).is_none() {
+                return Ok(Backlog::Empty);
             }
 
-            // The present leader may still cut the manifest of an earlier one.
-            let stored = self
-                .load_manifest()
-                .await?
-                .filter(|manifest| manifest.leader_epoch == leader_epoch);
-            if own.is_some_and(|own| Some(own) != stored.as_ref()) {
+            let stored = self.load_manifest_of(leader_epoch).await?;
+            if leader_manifest
+                .is_some_and(|leader_manifest| Some(leader_manifest) != stored.as_ref())
+            {
                 self.is_stale.store(true, Relaxed);
                 return Err(Error::Conflict);
             }
 
             let Some(stored) = stored else {
-                return Ok(false);
+                return Ok(Backlog::Empty);
             };
-            let Some(end) = deletable(Some(&stored)) else {
-                return Ok(false);
+            let Some(end) = deletable_end(Some(&stored)) else {
+                return Ok(Backlog::Empty);
             };
 
             let lost = self
@@ -98,30 +100,44 @@ impl RemoteLog {
                 .first_lost(&stored, local.start..end, &|entry| self.read_back(entry))
                 .await?;
 
-            // Meanwhile, a leader may have cut the tier, or deleted objects for retention or compaction.
-            let latest = self
-                .load_manifest()
-                .await?
-                .filter(|manifest| manifest.leader_epoch == leader_epoch);
-            let Some(latest) = latest.filter(|latest| deletable(Some(latest)) >= Some(end)) else {
-                return Ok(false);
+            // Meanwhile, a leader may have cut the tier, or deleted objects for retention or
+            // compaction.
+            let latest = self.load_manifest_of(leader_epoch).await?;
+            let Some(latest) = latest.filter(|latest| deletable_end(Some(latest)) >= Some(end))
+            else {
+                return Ok(Backlog::Empty);
             };
 
-            match lost {
-                Some(offset) if offset < latest.start && latest.start != stored.start => Ok(false),
-                Some(_) if latest.clean_end != stored.clean_end => Ok(false),
-                Some(offset) => {
-                    *self.lost_from.lock() = Some(offset);
-                    self.is_stale.store(true, Relaxed);
-                    Err(Error::Missing(offset..end))
+            if let Some(offset) = lost {
+                let has_expired = offset < latest.start && latest.start != stored.start;
+                let was_compacted = latest.clean_end != stored.clean_end;
+                if has_expired || was_compacted {
+                    return Ok(Backlog::Empty);
                 }
-                None => Ok(self
-                    .on_log(move |log| log.delete_tiered(end, unix_ms()))
-                    .await?
-                    > 0
-                    && end >= round_end),
+
+                // The bucket has really lost the object. A leader uploads it again when it takes
+                // the manifest over anew.
+                *self.lost_from.lock() = Some(offset);
+                self.is_stale.store(true, Relaxed);
+                return Err(Error::Missing(offset..end));
             }
+
+            let deleted = self
+                .on_log(move |log| log.delete_tiered(end, unix_ms()))
+                .await?;
+            Ok(if deleted > 0 && end >= round_end {
+                Backlog::Remaining
+            } else {
+                Backlog::Empty
+            })
         })
+    }
+
+    /// Reads the manifest, if the leader of this epoch has written it. That of an earlier leader
+    /// justifies no deletion, because the present one may still cut it.
+    async fn load_manifest_of(&self, leader_epoch: LeaderEpoch) -> Result<Option<Manifest>, Error> {
+        let manifest = self.load_manifest().await?;
+        Ok(manifest.filter(|manifest| manifest.leader_epoch == leader_epoch))
     }
 
     /// Downloads an object, and fails unless it is what was written.

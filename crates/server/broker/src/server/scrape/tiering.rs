@@ -1,4 +1,5 @@
-//! Tiered storage, as Kafka tells of it, and the requests that a cloud charges for. A broker without a remote store has none of these.
+//! Tiered storage, as Kafka tells of it, and the requests that a cloud charges for. A broker
+//! without a remote store has none of these.
 use crate::{
     api::services::Services,
     partitions::tiering::{Counters, RemoteLog},
@@ -61,18 +62,18 @@ const GAUGES: [Metric<Gauge>; 6] = [
     (
         "remotecopylagsegments",
         "Closed segments that are not uploaded.",
-        |remote| remote.copy_lag.lock().0,
+        |remote| remote.copy_lag.lock().count,
     ),
     ("remotecopylagbytes", "Their size.", |remote| {
-        remote.copy_lag.lock().1
+        remote.copy_lag.lock().bytes
     }),
     (
         "remotedeletelagsegments",
         "Expired objects that this leader has not deleted or postponed yet.",
-        |remote| remote.delete_lag.lock().0,
+        |remote| remote.delete_lag.lock().count,
     ),
     ("remotedeletelagbytes", "Their size.", |remote| {
-        remote.delete_lag.lock().1
+        remote.delete_lag.lock().bytes
     }),
     (
         "remotelogsizebytes",

@@ -4,16 +4,16 @@ use crate::context::NodeContext;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A step is what the rate gives in one such part of a second, within bounds.
-const STEPS_PER_SECOND: u64 = 8;
-const MAX_STEP_BYTES: u32 = 1 << 20;
-/// Time after which a pause looks at the rate again.
+/// A chunk of work is the rate divided by this, and at most [`MAX_CHUNK_BYTES`].
+const CHUNKS_PER_SECOND: u64 = 8;
+const MAX_CHUNK_BYTES: u32 = 1 << 20;
+/// Maximum time until a waiting task notices a changed rate.
 const MAX_SLEEP: Duration = Duration::from_millis(250);
 /// Shorter pauses are saved up, because a task does not wake as precisely.
 const MIN_SLEEP: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct RateLimiter {
     /// The setting with the bytes per second.
     key: &'static str,
     /// Bytes that were moved and that the rate has not paid for.
@@ -21,7 +21,7 @@ pub(crate) struct Pace {
     paid_at: Instant,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(crate) fn new(key: &'static str) -> Self {
         Self {
             key,
@@ -30,16 +30,17 @@ impl Pace {
         }
     }
 
-    /// Waits until the rate has paid for all steps so far, and is not 0. Returns how many bytes the next one should have.
-    pub(crate) async fn next_step(&mut self, node: &NodeContext) -> u32 {
+    /// Waits until the rate has paid for all bytes so far, and is not 0. Returns the size for the
+    /// next chunk of work.
+    pub(crate) async fn next_chunk(&mut self, node: &NodeContext) -> u32 {
         loop {
             let rate = live_settings::number(node, self.key);
             match self.pause(rate, Instant::now()) {
                 Some(pause) => tokio::time::sleep(pause).await,
                 None => {
-                    return u32::try_from(rate / STEPS_PER_SECOND)
+                    return u32::try_from(rate / CHUNKS_PER_SECOND)
                         .unwrap_or(u32::MAX)
-                        .clamp(1, MAX_STEP_BYTES);
+                        .clamp(1, MAX_CHUNK_BYTES);
                 }
             }
         }
@@ -49,7 +50,8 @@ impl Pace {
         self.debt += bytes as f64;
     }
 
-    /// How long to wait before another look. Time without work is not saved up.
+    /// Returns how long to sleep before checking again, or `None` if work may go on. Idle time
+    /// earns no credit.
     fn pause(&mut self, rate: u64, now: Instant) -> Option<Duration> {
         let elapsed = now.saturating_duration_since(std::mem::replace(&mut self.paid_at, now));
         self.debt = (self.debt - elapsed.as_secs_f64() * rate as f64).max(0.0);
@@ -69,12 +71,12 @@ mod tests {
             (10_000, 1, 1000, 10_000),
             (1000, 1 << 20, u64::MAX, 0),
         ] {
-            let mut pace = Pace::new("");
-            let start = pace.paid_at;
-            let mut now = pace.paid_at;
+            let mut limiter = RateLimiter::new("");
+            let start = limiter.paid_at;
+            let mut now = limiter.paid_at;
             for _ in 0..steps {
-                pace.charge(bytes);
-                while let Some(pause) = pace.pause(rate, now) {
+                limiter.charge(bytes);
+                while let Some(pause) = limiter.pause(rate, now) {
                     now += pause;
                 }
             }
@@ -88,12 +90,12 @@ mod tests {
 
     #[test]
     fn a_rate_of_zero_waits_and_a_higher_one_ends_the_pause() {
-        let mut pace = Pace::new("");
-        let now = pace.paid_at;
-        assert_eq!(pace.pause(0, now), Some(MAX_SLEEP));
-        pace.charge(1000);
+        let mut limiter = RateLimiter::new("");
+        let now = limiter.paid_at;
+        assert_eq!(limiter.pause(0, now), Some(MAX_SLEEP));
+        limiter.charge(1000);
         assert_eq!(
-            [0, 1, 1 << 30].map(|rate| pace.pause(rate, now)),
+            [0, 1, 1 << 30].map(|rate| limiter.pause(rate, now)),
             [Some(MAX_SLEEP), Some(MAX_SLEEP), None]
         );
     }
