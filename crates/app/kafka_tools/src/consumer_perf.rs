@@ -85,7 +85,8 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "date-format",
             "String: date format",
-            "The format of times, as a pattern of java.text.SimpleDateFormat. (default: yyyy-MM-dd HH:mm:ss:SSS)",
+            "The format of times, as a pattern of java.text.SimpleDateFormat. (default: \
+             yyyy-MM-dd HH:mm:ss:SSS)",
         ),
         flag("hide-header", "Omit the header line."),
     ]],
@@ -219,8 +220,8 @@ impl Plan {
         if stats.records() < self.records {
             writeln!(
                 out,
-                "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can \
-                 use the --timeout option to increase the timeout.",
+                "WARNING: Exiting before consuming the expected number of records: timeout ({} \
+                 ms) exceeded. You can use the --timeout option to increase the timeout.",
                 self.timeout_ms
             )?;
         }
@@ -465,7 +466,8 @@ mod tests {
                 "required: [messages], [num-records]",
             ),
             (
-                "--bootstrap-server b:1 --topic t --messages 5 --consumer.config a --command-config b",
+                "--bootstrap-server b:1 --topic t --messages 5 --consumer.config a \
+                 --command-config b",
                 "can't be used with option",
             ),
             (

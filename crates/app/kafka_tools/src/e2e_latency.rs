@@ -77,8 +77,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
         "all" => Acks::All,
         _ => {
             return Err(args.usage_error(
-                "Invalid value for --producer-acks. Latency testing requires synchronous acknowledgement. Please use \
-                 '1' or 'all'.",
+                "Invalid value for --producer-acks. Latency testing requires synchronous \
+                 acknowledgement. Please use '1' or 'all'.",
             ));
         }
     };
@@ -99,16 +99,17 @@ fn named(words: &[String]) -> Result<Vec<String>, Stop> {
 
     if !(5..=6).contains(&words.len()) {
         return Err(Stop::Failed(format!(
-            "Invalid number of arguments. Expected 5 or 6 positional arguments, but got {}. Usage: bootstrap-server \
-             topic num-records producer-acks record-size [optional] command-config",
+            "Invalid number of arguments. Expected 5 or 6 positional arguments, but got {}. \
+             Usage: bootstrap-server topic num-records producer-acks record-size [optional] \
+             command-config",
             words.len()
         )));
     }
 
     tell!(
-        "WARNING: Positional argument usage is deprecated and will be removed in Apache Kafka 5.0. Please use named \
-         arguments instead: --bootstrap-server, --topic, --num-records, --producer-acks, --record-size, \
-         --command-config"
+        "WARNING: Positional argument usage is deprecated and will be removed in Apache Kafka \
+         5.0. Please use named arguments instead: --bootstrap-server, --topic, --num-records, \
+         --producer-acks, --record-size, --command-config"
     );
 
     let names = REQUIRED.iter().chain(&["command-config"]);
@@ -227,7 +228,8 @@ impl From<latency::Error> for Stop {
 
 async fn create(admin: &Admin, topic: &str) -> Outcome {
     tell!(
-        "Topic \"{topic}\" does not exist. Will create topic with 1 partition(s) and replication factor = 1"
+        "Topic \"{topic}\" does not exist. Will create topic with 1 partition(s) and replication \
+         factor = 1"
     );
     let wanted = NewTopic {
         name: topic.to_owned(),
@@ -281,13 +283,15 @@ mod tests {
             (
                 "b t 5 1 9",
                 Ok(
-                    "--bootstrap-server b --topic t --num-records 5 --producer-acks 1 --record-size 9",
+                    "--bootstrap-server b --topic t --num-records 5 --producer-acks 1 \
+                     --record-size 9",
                 ),
             ),
             (
                 "b t 5 1 9 f",
                 Ok(
-                    "--bootstrap-server b --topic t --num-records 5 --producer-acks 1 --record-size 9 --command-config f",
+                    "--bootstrap-server b --topic t --num-records 5 --producer-acks 1 \
+                     --record-size 9 --command-config f",
                 ),
             ),
             ("--topic t", Ok("--topic t")),

@@ -82,7 +82,8 @@ const OPTIONS: &[Opt] = &[
     value(
         "warmup-records",
         "WARMUP-RECORDS",
-        "Number of warm-up records. The steady state after them is also reported separately. (default: 0)",
+        "Number of warm-up records. The steady state after them is also reported separately. \
+         (default: 0)",
     ),
     value(
         "reporting-interval",
@@ -155,8 +156,8 @@ impl Plan {
         if warmup >= records {
             return wrong(
                 &args,
-                "The value for --warmup-records must be strictly fewer than the number of records in the test, \
-                 --num-records.",
+                "The value for --warmup-records must be strictly fewer than the number of records \
+                 in the test, --num-records.",
             );
         }
 
@@ -174,8 +175,8 @@ impl Plan {
         if args.count(&sources) == 0 {
             return wrong(
                 &args,
-                "At least one of --bootstrap-server, --command-property, --producer-props, --producer.config or \
-                 --command-config must be specified.",
+                "At least one of --bootstrap-server, --command-property, --producer-props, \
+                 --producer.config or --command-config must be specified.",
             );
         }
 
@@ -212,7 +213,8 @@ impl Plan {
         ] {
             if args.renamed(old, new) {
                 tell!(
-                    "Option --{old} has been deprecated and will be removed in a future version. Use --{new} instead."
+                    "Option --{old} has been deprecated and will be removed in a future version. \
+                     Use --{new} instead."
                 );
             }
         }

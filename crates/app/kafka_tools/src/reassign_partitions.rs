@@ -59,8 +59,8 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "reassignment-json-file",
             "String: manual assignment json file path",
-            "The replicas of each partition: {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1, \"replicas\": [1,2,3]}], \
-             \"version\": 1}.",
+            "The replicas of each partition: {\"partitions\": [{\"topic\": \"foo\", \
+             \"partition\": 1, \"replicas\": [1,2,3]}], \"version\": 1}.",
         ),
         value(
             "topics-to-move-json-file",
@@ -88,7 +88,8 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "throttle",
             "Long: throttle",
-            "Bytes that each broker sends and receives per second for the moves. --verify removes the limit at the end.",
+            "Bytes that each broker sends and receives per second for the moves. --verify removes \
+             the limit at the end.",
         ),
         value(
             "replica-alter-log-dirs-throttle",
@@ -98,7 +99,8 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "timeout",
             "Long: timeout",
-            "How long a move between log directories may take to begin, in milliseconds. Default: 10000.",
+            "How long a move between log directories may take to begin, in milliseconds. Default: \
+             10000.",
         ),
     ]],
 };
@@ -237,7 +239,8 @@ fn check(args: &Arguments) -> Result<&'static str, Stop> {
     for option in ["throttle", "replica-alter-log-dirs-throttle"] {
         if args.number::<i64>(option)? == Some(0) {
             return Err(Stop::Failed(format!(
-                "With --{option} 0, the moves would never end. Give a rate in bytes per second, or leave the option out."
+                "With --{option} 0, the moves would never end. Give a rate in bytes per second, \
+                 or leave the option out."
             )));
         }
     }
@@ -301,8 +304,8 @@ async fn generate(
 
     if with_rack != 0 && with_rack != chosen.len() {
         return Err(Stop::failed(
-            "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment \
-             without rack information.",
+            "Not all brokers have rack information. Add --disable-rack-aware in command line to \
+             make replica assignment without rack information.",
         ));
     }
 
@@ -375,9 +378,10 @@ async fn execute(
     let moving = admin.list_reassignments(None).await?;
     if !args.has("additional") && !moving.is_empty() {
         return Err(Stop::failed(
-            "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a \
-             new partition assignment in addition to the existing one. The --additional flag can also be used to change the \
-             throttle by resubmitting the current reassignment.",
+            "Cannot execute because there is an existing partition assignment.  Use --additional \
+             to override this and create a new partition assignment in addition to the existing \
+             one. The --additional flag can also be used to change the throttle by resubmitting \
+             the current reassignment.",
         ));
     }
 
@@ -438,7 +442,8 @@ async fn execute(
     if between_brokers.or(between_directories).is_some() {
         writeln!(
             out,
-            "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed."
+            "Warning: You must run --verify periodically, until the reassignment completes, to \
+             ensure the throttle is removed."
         )?;
     }
 
@@ -543,7 +548,8 @@ fn status(
         _ if moves => format!("Reassignment of partition {at} is still in progress."),
         true => format!("Reassignment of partition {at} is completed."),
         false => format!(
-            "There is no active reassignment of partition {at}, but replica set is {} rather than {}.",
+            "There is no active reassignment of partition {at}, but replica set is {} rather than \
+             {}.",
             join(current, ","),
             join(wanted, ",")
         ),
@@ -708,7 +714,8 @@ mod tests {
             ),
             (
                 status(&at, &wanted, false, Some(&existing)),
-                "There is no active reassignment of partition foo-1, but replica set is 1,2 rather than 1,3.",
+                "There is no active reassignment of partition foo-1, but replica set is 1,2 \
+                 rather than 1,3.",
             ),
         ] {
             assert_eq!(found, expected);

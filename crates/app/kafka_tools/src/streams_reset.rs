@@ -31,12 +31,14 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "input-topics",
             "String: list",
-            "Comma-separated input topics, whose offsets move. By default they move to the first record.",
+            "Comma-separated input topics, whose offsets move. By default they move to the first \
+             record.",
         ),
         value(
             "intermediate-topics",
             "String: list",
-            "Comma-separated topics that the application writes and reads. Their offsets move to the end.",
+            "Comma-separated topics that the application writes and reads. Their offsets move to \
+             the end.",
         ),
         value(
             "internal-topics",
@@ -98,7 +100,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
     if args.renamed("config-file", "command-config") {
         tell!(
-            "Option --config-file has been deprecated and will be removed in a future version. Use --command-config instead."
+            "Option --config-file has been deprecated and will be removed in a future version. \
+             Use --command-config instead."
         );
     }
 
@@ -149,7 +152,8 @@ async fn reset(args: &Arguments, target: Target) -> Outcome {
     }
     if args.has("dry-run") {
         tell!(
-            "----Dry run displays the actions which will be performed when running Streams Reset Tool----"
+            "----Dry run displays the actions which will be performed when running Streams Reset \
+             Tool----"
         );
     } else {
         reset
@@ -271,7 +275,8 @@ impl Goal {
                 })
             }
             Target::Time(_) if offset.new_offset >= end => Some(format!(
-                "Partition {partition} from topic {topic} is empty, without a committed record. Falling back to latest known offset."
+                "Partition {partition} from topic {topic} is empty, without a committed record. \
+                 Falling back to latest known offset."
             )),
             _ => None,
         }

@@ -112,8 +112,8 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
 
     if args.renamed("producer.config", "command-config") {
         tell!(
-            "Option --producer.config has been deprecated and will be removed in a future version. Use \
-             --command-config instead."
+            "Option --producer.config has been deprecated and will be removed in a future \
+             version. Use --command-config instead."
         );
     }
 

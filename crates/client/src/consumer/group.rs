@@ -1,11 +1,11 @@
 //! Connects a consumer with its group: rebalances and committed offsets.
 //!
-//! Partitions come and go only while the program polls. `rebalance` carries out one change after the other. Before
-//! partitions go, their offsets are committed if `enable.auto.commit` is on, and the listener is told. From then on,
-//! none of their records are returned.
+//! Partitions come and go only while the program polls. `rebalance` carries out one change after
+//! the other. Before partitions go, their offsets are committed if `enable.auto.commit` is on, and
+//! the listener is told. From then on, none of their records are returned.
 //!
-//! Records count as read when the program polls again. Automatic commits happen only in polls and in
-//! [`super::Consumer::close`]. So no record is committed while the program may still work on it.
+//! Records count as read when the program polls again. Automatic commits happen only in polls and
+//! in [`super::Consumer::close`]. So no record is committed while the program may still work on it.
 mod commits;
 
 use super::{
@@ -20,7 +20,7 @@ use super::{
         classic::{self, Classic},
         modern::{self, Modern},
     },
-    rebalance::{CompletedChange, GroupState, Rebalance, Step},
+    rebalance::{CompletedChange, GroupState, Rebalance, RebalanceAction},
     state::State,
 };
 use crate::{
@@ -35,8 +35,8 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinHandle};
 
-/// How often offsets are committed again by a consumer that is not a member. Their age is then the only thing that
-/// keeps them (KIP-211), and a broker can be set to drop them after a minute.
+/// How often offsets are committed again by a consumer that is not a member. Their age is then the
+/// only thing that keeps them (KIP-211), and a broker can be set to drop them after a minute.
 const RENEWED_AFTER: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
@@ -133,7 +133,8 @@ impl Group {
         })
     }
 
-    /// Drops what is known of a partition from an earlier assignment, because others may have read it since.
+    /// Drops what is known of a partition from an earlier assignment, because others may have read
+    /// it since.
     pub(super) fn forget(&mut self, at: &TopicPartition) {
         self.requested.remove(at);
         self.order.forget(at);
@@ -190,7 +191,8 @@ impl Group {
         if !auto.interval.is_zero() {
             return Some(auto.due_at);
         }
-        // If offsets are committed with each poll, none becomes due during a wait. But they become old.
+        // If offsets are committed with each poll, none becomes due during a wait. But they become
+        // old.
         (!self.is_subscribed).then(|| auto.due_at + RENEWED_AFTER)
     }
 
@@ -316,7 +318,8 @@ impl Link {
         }
     }
 
-    /// Records that the program polls. Fails as long as the member cannot continue. Other errors are returned once.
+    /// Records that the program polls. Fails as long as the member cannot continue. Other errors
+    /// are returned once.
     fn follow(&mut self, now: Instant) -> Result<Option<Error>, Error> {
         self.polled.at(now);
         let view = self.view.borrow_and_update();
@@ -395,9 +398,9 @@ impl State {
         }
     }
 
-    /// Does the work of a poll for the group. The caller must tell the returned change, and then call
-    /// [`State::finish_change`]. Without a listener, changes are returned only if the program `wants_changes`. A final
-    /// error is returned by each poll until the program subscribes again.
+    /// Does the work of a poll for the group. The caller must tell the returned change, and then
+    /// call [`State::finish_change`]. Without a listener, changes are returned only if the program
+    /// `wants_changes`. A final error is returned by each poll until the program subscribes again.
     pub(super) fn follow_group(
         &mut self,
         wants_changes: bool,
@@ -430,8 +433,8 @@ impl State {
         self.look_for_committed();
     }
 
-    /// Continues to give up the partitions of a subscription that ends. Afterwards, only new changes of the group
-    /// wake a waiting call.
+    /// Continues to give up the partitions of a subscription that ends. Afterwards, only new
+    /// changes of the group wake a waiting call.
     pub(super) fn continue_leaving(&mut self) -> Option<ChangeNotification> {
         if let Some(link) = self.group.as_mut().and_then(|group| group.link.as_mut()) {
             link.view.mark_unchanged();
@@ -458,11 +461,11 @@ impl State {
             };
 
             match step {
-                Step::Commit(commit, partitions) => {
+                RebalanceAction::Commit(commit, partitions) => {
                     partitions.iter().for_each(|at| self.withhold(at));
                     self.commit_before_revoking(commit, &partitions);
                 }
-                Step::Tell(change) => {
+                RebalanceAction::Tell(change) => {
                     let is_news = self.prepare(&change);
                     let group = self.group.as_mut()?;
                     match group.listener.take_if(|_| is_news) {

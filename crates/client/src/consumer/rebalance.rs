@@ -1,4 +1,5 @@
-//! Decides how a consumer carries out the changes of its group, one after the other. A change can take several polls.
+//! Decides how a consumer carries out the changes of its group, one after the other. A change can
+//! take several polls.
 //!
 //! ```text
 //!   Revoke ──► committing ──► telling ──► the partitions are gone
@@ -6,9 +7,9 @@
 //!   Assign ─────────────────► telling ──► they are read
 //! ```
 //!
-//! Partitions can still turn from revoked to lost until the listener is told, because the group may remove the member during
-//! the commit, or while the program is busy. If all partitions are lost, that replaces a change that the listener was not
-//! told yet.
+//! Partitions can still turn from revoked to lost until the listener is told, because the group may
+//! remove the member during the commit, or while the program is busy. If all partitions are lost,
+//! that replaces a change that the listener was not told yet.
 //!
 //! The caller commits and tells the listener. `membership` decides what the group wants.
 use super::membership::{Change, Partitions};
@@ -59,7 +60,7 @@ pub(super) struct GroupState<'a> {
 
 /// What the consumer must do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum RebalanceAction {
     /// Return no more records from these partitions, commit their offsets, and pass the number to
     /// [`Rebalance::committed`].
     Commit(u64, Partitions),
@@ -104,7 +105,7 @@ impl Rebalance {
         &mut self,
         group: GroupState<'_>,
         owned: impl Fn() -> Partitions,
-    ) -> Option<Step> {
+    ) -> Option<RebalanceAction> {
         let complete_change = self.complete_change;
         let offered = group
             .change
@@ -128,7 +129,7 @@ impl Rebalance {
                 if !is_member {
                     current.change = lost(&current.change);
                 }
-                return Some(Step::Tell(current.change.clone()));
+                return Some(RebalanceAction::Tell(current.change.clone()));
             }
 
             // The listener was not told of it.
@@ -157,9 +158,9 @@ impl Rebalance {
 
         let step = match (&change, stage) {
             (Change::Revoke(partitions), Stage::Committing(commit)) => {
-                Step::Commit(commit, partitions.clone())
+                RebalanceAction::Commit(commit, partitions.clone())
             }
-            (change, _) => Step::Tell(change.clone()),
+            (change, _) => RebalanceAction::Tell(change.clone()),
         };
         self.under_way = Some(ActiveChange {
             number,

@@ -1,7 +1,7 @@
 //! The damaged places in a log's segments that are known: each is reported once and searched once.
 //!
-//! Whoever meets one returns [`Error::Corrupt`]. [`Files::note_damage`] reports it, looks for the next valid batch, and from
-//! then on [`HeaderScan`](crate::headers::HeaderScan) passes over it.
+//! Whoever meets one returns [`Error::Corrupt`]. [`Files::note_damage`] reports it, looks for the
+//! next valid batch, and from then on [`HeaderScan`](crate::headers::HeaderScan) passes over it.
 use crate::{
     Error,
     batch_check::BatchCheck,
@@ -61,8 +61,9 @@ impl DamagedPlaces {
         self.count() == 0 || self.places.lock().is_empty()
     }
 
-    /// Counts another look at a place, and returns `false` once there were too many. Scans that begin elsewhere, or differ in checking
-    /// CRCs, can disagree for ever on a batch next to damage. Such a batch must count as damaged.
+    /// Counts another look at a place, and returns `false` once there were too many. Scans that
+    /// begin elsewhere, or differ in checking CRCs, can disagree for ever on a batch next to
+    /// damage. Such a batch must count as damaged.
     pub(crate) fn allow_retry(&self, base: Offset, position: u32) -> bool {
         let mut retries = self.retries.lock();
         let count = retries.entry((base.0, position)).or_default();
@@ -137,7 +138,8 @@ impl DamagedPlaces {
 }
 
 impl Files {
-    /// Looks until no more damage comes to light: for one whom neither readers nor truncations disturb.
+    /// Looks until no more damage comes to light: for one whom neither readers nor truncations
+    /// disturb.
     pub(crate) fn past_damage<T>(
         &self,
         mut look: impl FnMut() -> Result<T, Error>,
@@ -207,8 +209,8 @@ impl Files {
             .map_err(|error| self.directory.fatal(&path, &error))
     }
 
-    /// Takes note of damage in a segment's log and reports it. Returns whether another look finds more, as something is
-    /// known that was not when `known` places were.
+    /// Takes note of damage in a segment's log and reports it. Returns whether another look finds
+    /// more, as something is known that was not when `known` places were.
     pub(crate) fn note_damage(&self, error: &Error, known: usize) -> Result<bool, Error> {
         let Error::Corrupt {
             path,
@@ -256,10 +258,10 @@ const CHUNK: usize = 1 << 20;
 const EPOCH_AT: u32 = 12;
 pub(crate) const MAGIC_AT: u32 = 16;
 
-/// Where the first valid batch starts behind `position`, or else where the file ends.
+/// Where the first valid batch starts after `position`, or else where the file ends.
 ///
-/// The damaged batch's own length is tried first. So a record that contains batches is not mistaken for them, unless the
-/// length is damaged too.
+/// The damaged batch's own length is tried first. So a record that contains batches is not mistaken
+/// for them, unless the length is damaged too.
 pub(crate) fn next_valid(
     file: &dyn LogFile,
     position: u32,
@@ -292,7 +294,7 @@ pub(crate) fn next_valid(
         for (at, start) in (from..).zip(0..starts) {
             if matches!(
                 scan::step(&chunk[start..], &unverified),
-                scan::Step::Batch(_)
+                scan::ScanResult::Batch(_)
             ) && is_valid(file, at, &expected)?
             {
                 return Ok(at);
@@ -324,12 +326,13 @@ pub(crate) fn is_valid(file: &dyn LogFile, position: u32, expected: &Expected) -
         ..*expected
     };
     match scan::step(&header, &unverified) {
-        scan::Step::Batch(batch) => matches_crc(file, position, &batch, header),
+        scan::ScanResult::Batch(batch) => matches_crc(file, position, &batch, header),
         _ => Ok(false),
     }
 }
 
-/// The batch at a position, if all of it lies before `end` and matches its CRC, whatever its offset and its magic say.
+/// The batch at a position, if all of it lies before `end` and matches its CRC, whatever its offset
+/// and its magic say.
 pub(crate) fn whole_batch(
     file: &dyn LogFile,
     position: u32,

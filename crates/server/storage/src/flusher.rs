@@ -1,11 +1,13 @@
 //! The threads of a directory that make its logs durable.
 //!
-//! What is asked of a log gathers while a thread is at work for it, so one flush serves all who wait, and a busy disk makes
-//! the groups larger, not the queue longer. Logs take turns. Several are flushed at the same time, because a disk does
-//! several flushes in the time of one; the threads for that are started when they are first needed, and stay. On a simulated machine,
-//! each turn is a task.
+//! What is asked of a log gathers while a thread is at work for it, so one flush serves all who
+//! wait, and a busy disk makes the groups larger, not the queue longer. Logs take turns. Several
+//! are flushed at the same time, because a disk does several flushes in the time of one; the
+//! threads for that are started when they are first needed, and stay. On a simulated machine, each
+//! flush is a task.
 //!
-//! Logs with few new bytes share one turn, a *round* of the [write-ahead log](crate::wal). While a round is written, the next one gathers.
+//! Logs with few new bytes share one flush, a *round* of the [write-ahead log](crate::wal). While a
+//! round is written, the next one gathers.
 use crate::{Error, FlushCallback, Log, directory::Directory, log::flush_together, wal::FileSize};
 use base::Offset;
 use host::threads::Threads;
@@ -29,8 +31,8 @@ thread_local! {
     static BATCH: RefCell<Option<RoundRequests>> = const { RefCell::new(None) };
 }
 
-/// Holds back the small flushes that `work` requests until it returns, so that they share one sync. Otherwise the first of them would
-/// start a round alone. `work` must not wait for a flush.
+/// Holds back the small flushes that `work` requests until it returns, so that they share one sync.
+/// Otherwise the first of them would start a round alone. `work` must not wait for a flush.
 pub fn batch_flushes<T>(work: impl FnOnce() -> T) -> T {
     let _guard = BatchGuard {
         outer: BATCH.replace(Some(Vec::new())),
@@ -46,7 +48,7 @@ struct BatchGuard {
 impl Drop for BatchGuard {
     fn drop(&mut self) {
         for (flusher, waiters) in BATCH.replace(self.outer.take()).unwrap_or_default() {
-            flusher.enqueue(Turn::Round, waiters);
+            flusher.enqueue(FlushTarget::Round, waiters);
         }
     }
 }
@@ -63,10 +65,10 @@ pub(crate) struct Flusher {
 
 #[derive(Debug, Default)]
 struct Queue {
-    works: HashMap<Turn, Work>,
+    works: HashMap<FlushTarget, Work>,
     /// Those that have work and no thread.
-    turns: VecDeque<Turn>,
-    busy: HashSet<Turn>,
+    targets: VecDeque<FlushTarget>,
+    busy: HashSet<FlushTarget>,
     /// Asked for, or being written.
     checkpoints: usize,
     /// Also tasks that have not begun.
@@ -77,14 +79,14 @@ struct Queue {
 
 /// What one thread at a time works on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Turn {
+enum FlushTarget {
     /// The log of this number, in its own files.
     Log(u64),
     Round,
     Drain,
 }
 
-/// All that is asked of one turn.
+/// All that is requested for one target.
 #[derive(Debug, Default)]
 struct Work {
     /// The log, if its recovery point is to move.
@@ -129,7 +131,7 @@ impl Flusher {
     fn add_thread(self: &Arc<Self>) -> io::Result<()> {
         let running = Arc::clone(self);
         if self.host.is_simulated() {
-            drop(self.host.blocking(move || running.take_turn()));
+            drop(self.host.blocking(move || running.flush_next()));
             return Ok(());
         }
         let thread = thread::Builder::new()
@@ -142,14 +144,14 @@ impl Flusher {
     /// Makes the log's bytes durable, and says so.
     pub(crate) fn flush(self: &Arc<Self>, log: Arc<Log>, up_to: Offset, done: FlushCallback) {
         self.directory.wal.note_flush(log.number());
-        let turn = if log.fits_round(&self.directory) {
-            Turn::Round
+        let target = if log.fits_round(&self.directory) {
+            FlushTarget::Round
         } else {
-            Turn::Log(log.number())
+            FlushTarget::Log(log.number())
         };
         let waiter = Waiter { log, up_to, done };
 
-        if turn == Turn::Round
+        if target == FlushTarget::Round
             && let Some(mut batch) = BATCH.take()
         {
             match batch
@@ -161,10 +163,10 @@ impl Flusher {
             }
             return BATCH.set(Some(batch));
         }
-        self.enqueue(turn, [waiter]);
+        self.enqueue(target, [waiter]);
     }
 
-    fn enqueue(self: &Arc<Self>, turn: Turn, waiters: impl IntoIterator<Item = Waiter>) {
+    fn enqueue(self: &Arc<Self>, target: FlushTarget, waiters: impl IntoIterator<Item = Waiter>) {
         let mut queue = self.queue.lock();
         if queue.stopped {
             drop(queue);
@@ -173,7 +175,7 @@ impl Flusher {
             }
             return;
         }
-        let waiting = &mut queue.work_for(turn).waiting;
+        let waiting = &mut queue.work_for(target).waiting;
         let is_first = waiting.is_empty();
         waiting.extend(waiters);
         if is_first {
@@ -186,7 +188,7 @@ impl Flusher {
         let mut queue = self.queue.lock();
         if !queue.stopped {
             let is_new = queue
-                .work_for(Turn::Log(log.number()))
+                .work_for(FlushTarget::Log(log.number()))
                 .checkpoint
                 .replace(log)
                 .is_none();
@@ -199,14 +201,14 @@ impl Flusher {
     pub(crate) fn drain(self: &Arc<Self>) {
         let mut queue = self.queue.lock();
         if !queue.stopped {
-            queue.work_for(Turn::Drain);
+            queue.work_for(FlushTarget::Drain);
             self.wake_one(queue);
         }
     }
 
     /// Sees to it that somebody comes for the work that was just added.
     fn wake_one(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>) {
-        if queue.turns.is_empty() {
+        if queue.targets.is_empty() {
             // A thread is at work for the log and will look again.
             return;
         }
@@ -236,23 +238,24 @@ impl Flusher {
         self.help();
     }
 
-    /// Serves all logs that have work, before somebody waits for that. On a simulated machine nobody else could meanwhile.
+    /// Serves all logs that have work, before somebody waits for that. On a simulated machine
+    /// nobody else could meanwhile.
     pub(crate) fn help(self: &Arc<Self>) {
         if !self.host.is_simulated() {
             return;
         }
         let mut queue = self.queue.lock();
-        while let Some(turn) = queue.turns.pop_front() {
-            self.serve(&mut queue, turn);
+        while let Some(target) = queue.targets.pop_front() {
+            self.serve(&mut queue, target);
         }
     }
 
     /// Serves the next log, as a task.
-    fn take_turn(self: &Arc<Self>) {
+    fn flush_next(self: &Arc<Self>) {
         let mut queue = self.queue.lock();
         queue.threads -= 1;
-        if let Some(turn) = queue.turns.pop_front() {
-            self.serve(&mut queue, turn);
+        if let Some(target) = queue.targets.pop_front() {
+            self.serve(&mut queue, target);
         }
         self.wake_one(queue);
     }
@@ -260,8 +263,8 @@ impl Flusher {
     fn run(self: &Arc<Self>) {
         let mut queue = self.queue.lock();
         loop {
-            if let Some(turn) = queue.turns.pop_front() {
-                self.serve(&mut queue, turn);
+            if let Some(target) = queue.targets.pop_front() {
+                self.serve(&mut queue, target);
             } else if queue.stopped {
                 return;
             } else {
@@ -272,22 +275,25 @@ impl Flusher {
         }
     }
 
-    fn serve(self: &Arc<Self>, queue: &mut MutexGuard<'_, Queue>, turn: Turn) {
-        let work = queue.works.remove(&turn).expect("a turn has work");
+    fn serve(self: &Arc<Self>, queue: &mut MutexGuard<'_, Queue>, target: FlushTarget) {
+        let work = queue
+            .works
+            .remove(&target)
+            .expect("a queued target has work");
         let checkpoint = work.checkpoint.clone();
-        queue.busy.insert(turn);
-        MutexGuard::unlocked(queue, || match turn {
-            Turn::Log(_) => self.flush_log(work),
-            Turn::Round => self.flush_round(work.waiting),
-            Turn::Drain => self.drain_now(),
+        queue.busy.insert(target);
+        MutexGuard::unlocked(queue, || match target {
+            FlushTarget::Log(_) => self.flush_log(work),
+            FlushTarget::Round => self.flush_round(work.waiting),
+            FlushTarget::Drain => self.drain_now(),
         });
-        queue.busy.remove(&turn);
-        if queue.works.contains_key(&turn) {
-            queue.turns.push_back(turn);
+        queue.busy.remove(&target);
+        if queue.works.contains_key(&target) {
+            queue.targets.push_back(target);
         }
 
         // This thread takes one of them.
-        if queue.turns.len() > 1 {
+        if queue.targets.len() > 1 {
             self.wake.notify_one();
         }
 
@@ -313,9 +319,10 @@ impl Flusher {
         if let Some(log) = waiting.first().map(|waiter| Arc::clone(&waiter.log)) {
             log.wait_for_flush_lock();
             let waiting = answer_flushed(waiting);
-            // A log that has missed a round because it was busy goes back. Else its own flushes would keep it busy for good.
+            // A log that has missed a round because it was busy goes back. Else its own flushes
+            // would keep it busy for good.
             if checkpoint.is_none() && log.fits_round(&self.directory) {
-                self.pass_on(waiting, |_| Turn::Round);
+                self.pass_on(waiting, |_| FlushTarget::Round);
             } else if !waiting.is_empty() {
                 let outcome = log.flush_data();
                 for Waiter { up_to, done, .. } in waiting {
@@ -340,17 +347,19 @@ impl Flusher {
             // Each log syncs its own segments, or reports why it cannot.
             self.directory.wal.pause();
         }
-        self.pass_on(answer_flushed(waiting), |log| Turn::Log(log.number()));
+        self.pass_on(answer_flushed(waiting), |log| {
+            FlushTarget::Log(log.number())
+        });
         if matches!(outcome, Ok(FileSize::ToDrain)) {
             self.drain();
         }
     }
 
-    /// Gives waiters another turn, also during a stop.
-    fn pass_on(self: &Arc<Self>, waiting: Vec<Waiter>, turn: impl Fn(&Log) -> Turn) {
+    /// Queues waiters again, also during a stop.
+    fn pass_on(self: &Arc<Self>, waiting: Vec<Waiter>, target: impl Fn(&Log) -> FlushTarget) {
         for waiter in waiting {
             let mut queue = self.queue.lock();
-            queue.work_for(turn(&waiter.log)).waiting.push(waiter);
+            queue.work_for(target(&waiter.log)).waiting.push(waiter);
             // During a stop, this thread does it.
             if !queue.stopped {
                 self.wake_one(queue);
@@ -382,11 +391,11 @@ impl Waiter {
 }
 
 impl Queue {
-    /// The work of a turn, with a place in the line if nobody is at work for it.
-    fn work_for(&mut self, turn: Turn) -> &mut Work {
-        self.works.entry(turn).or_insert_with(|| {
-            if !self.busy.contains(&turn) {
-                self.turns.push_back(turn);
+    /// Returns the work for a target, and queues the target unless a thread is flushing it.
+    fn work_for(&mut self, target: FlushTarget) -> &mut Work {
+        self.works.entry(target).or_insert_with(|| {
+            if !self.busy.contains(&target) {
+                self.targets.push_back(target);
             }
             Work::default()
         })

@@ -1,7 +1,7 @@
 //! Which part of a segment is valid: what recovery decides, over bytes.
 //!
-//! A batch is valid if it is whole, its CRC fits, and its offsets come after those before it and within the reach of
-//! the segment. The valid part ends before the first batch that is not.
+//! A batch is valid if it is whole, its CRC fits, and its offsets come after those before it and
+//! within the reach of the segment. The valid part ends before the first batch that is not.
 use base::Offset;
 use records::{BatchHeader, HEADER_LEN};
 
@@ -30,36 +30,37 @@ impl Expected {
 }
 
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum ScanResult {
     /// The bytes start with this batch.
     Batch(BatchHeader),
-    /// More bytes are needed to say: as many as this in all. At the end of a file it means that the batch is torn.
+    /// More bytes are needed to say: as many as this in all. At the end of a file it means that the
+    /// batch is torn.
     Incomplete(usize),
     Invalid(String),
 }
 
 /// Looks at the batch at the front of `bytes`. Without a CRC to verify, its header suffices.
-pub(crate) fn step(bytes: &[u8], expected: &Expected) -> Step {
+pub(crate) fn step(bytes: &[u8], expected: &Expected) -> ScanResult {
     if bytes.len() < HEADER_LEN {
-        return Step::Incomplete(HEADER_LEN);
+        return ScanResult::Incomplete(HEADER_LEN);
     }
     let header = match BatchHeader::read(bytes) {
         Ok(header) => header,
-        Err(error) => return Step::Invalid(error.to_string()),
+        Err(error) => return ScanResult::Invalid(error.to_string()),
     };
     if let Err(why) = check_offsets(&header, expected) {
-        return Step::Invalid(why);
+        return ScanResult::Invalid(why);
     }
 
     if expected.verify_crc {
         let Some(batch) = bytes.get(..header.size_in_bytes()) else {
-            return Step::Incomplete(header.size_in_bytes());
+            return ScanResult::Incomplete(header.size_in_bytes());
         };
         if let Err(error) = header.verify_crc(&batch[HEADER_LEN..]) {
-            return Step::Invalid(error.to_string());
+            return ScanResult::Invalid(error.to_string());
         }
     }
-    Step::Batch(header)
+    ScanResult::Batch(header)
 }
 
 fn check_offsets(header: &BatchHeader, expected: &Expected) -> Result<(), String> {
@@ -116,27 +117,30 @@ mod tests {
         let bytes = batch(5);
         for next in [0, 5] {
             assert!(
-                matches!(step(&bytes, &at(0, next)), Step::Batch(header) if header.base_offset == Offset(5))
+                matches!(step(&bytes, &at(0, next)), ScanResult::Batch(header) if header.base_offset == Offset(5))
             );
         }
 
-        assert!(matches!(step(&bytes, &at(0, 6)), Step::Invalid(_)));
+        assert!(matches!(step(&bytes, &at(0, 6)), ScanResult::Invalid(_)));
         for (limit, fits) in [(5, false), (6, true)] {
             let expected = Expected {
                 limit: Offset(limit),
                 ..at(0, 5)
             };
             assert_eq!(
-                matches!(step(&bytes, &expected), Step::Batch(_)),
+                matches!(step(&bytes, &expected), ScanResult::Batch(_)),
                 fits,
                 "{limit}"
             );
         }
 
-        assert!(matches!(step(&batch(1 << 31), &at(0, 0)), Step::Invalid(_)));
+        assert!(matches!(
+            step(&batch(1 << 31), &at(0, 0)),
+            ScanResult::Invalid(_)
+        ));
         assert!(matches!(
             step(&batch((1 << 31) - 1), &at(0, 0)),
-            Step::Batch(_)
+            ScanResult::Batch(_)
         ));
         for length in 0..bytes.len() {
             let needed = if length < HEADER_LEN {
@@ -145,11 +149,11 @@ mod tests {
                 bytes.len()
             };
             assert!(
-                matches!(step(&bytes[..length], &at(0, 0)), Step::Incomplete(n) if n == needed),
+                matches!(step(&bytes[..length], &at(0, 0)), ScanResult::Incomplete(n) if n == needed),
                 "{length}"
             );
         }
-        assert!(matches!(step(&[0; 100], &at(0, 0)), Step::Invalid(_)));
+        assert!(matches!(step(&[0; 100], &at(0, 0)), ScanResult::Invalid(_)));
     }
 
     #[test]
@@ -159,7 +163,7 @@ mod tests {
             let mut broken = bytes.clone();
             broken[bit / 8] ^= 1 << (bit % 8);
             assert!(
-                !matches!(step(&broken, &at(0, 0)), Step::Batch(_)),
+                !matches!(step(&broken, &at(0, 0)), ScanResult::Batch(_)),
                 "bit {bit}"
             );
         }

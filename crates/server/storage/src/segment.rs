@@ -59,7 +59,8 @@ impl Files {
         self.open_with(base, kind, Access::Existing)
     }
 
-    /// Not to be emptied by one who finds it missing: a flush and a roll may both come to a segment's first entries.
+    /// Not to be emptied by one who finds it missing: a flush and a roll may both come to a
+    /// segment's first entries.
     pub(crate) fn open_or_create(
         &self,
         base: Offset,
@@ -122,7 +123,8 @@ impl Files {
             .map_err(|error| self.failed(base, FileKind::Log, &error))
     }
 
-    /// A segment's log file, unless somebody has removed it. The next reader or writer takes note of that loss.
+    /// A segment's log file, unless somebody has removed it. The next reader or writer takes note
+    /// of that loss.
     pub(crate) fn log_file_if_exists(
         &self,
         base: Offset,
@@ -222,7 +224,8 @@ impl Files {
         match copy() {
             Ok(()) => Ok(to),
             Err(error) => {
-                // The next try makes another, and on a full disk a part of one takes all room that comes free.
+                // The next try makes another, and on a full disk a part of one takes all room that
+                // comes free.
                 let _ = crate::fs::remove_if_exists(fs, &to);
                 Err(self.directory.failed(&path, &error))
             }
@@ -249,7 +252,8 @@ impl Files {
 
     /// Adds to the index files what is in memory beyond the given numbers of entries.
     ///
-    /// An older state may be written after a newer one: entries never change, and none are taken away.
+    /// An older state may be written after a newer one: entries never change, and none are taken
+    /// away.
     pub(crate) fn write_indexes(
         &self,
         base: Offset,
@@ -264,7 +268,8 @@ impl Files {
         })
     }
 
-    /// Makes the index files end with their entries. Kafka reserves more, and a truncation leaves more.
+    /// Makes the index files end with their entries. Kafka reserves more, and a truncation leaves
+    /// more.
     pub(crate) fn trim_indexes(&self, base: Offset, written: WrittenEntries) -> Result<(), Error> {
         let lengths = [
             (FileKind::Index, written.offsets * OFFSET_ENTRY),
@@ -279,7 +284,8 @@ impl Files {
         Ok(())
     }
 
-    /// Removes the entries of markers that the log no longer has. They would count once it has grown past them.
+    /// Removes the entries of markers that the log no longer has. They would count once it has
+    /// grown past them.
     pub(crate) fn trim_txn_index(&self, base: Offset, length: u32) -> Result<(), Error> {
         let trim =
             |file: Arc<dyn LogFile>| file.set_len(u64::from(length)).and_then(|()| file.sync());
@@ -360,7 +366,8 @@ impl Active {
     }
 }
 
-/// A segment that no longer changes. What is said about its indexes is found out when it is first needed.
+/// A segment that no longer changes. What is said about its indexes is found out when it is first
+/// needed.
 #[derive(Debug)]
 pub(crate) struct Closed {
     pub(crate) base: Offset,
@@ -488,8 +495,8 @@ impl Closed {
         Ok(*self.largest.get_or_init(|| last))
     }
 
-    /// Whether a batch near the end is younger than `timestamp`. Mostly the last ones are the youngest, so this tells whether
-    /// a time index has lost its end, at the price of one read.
+    /// Whether a batch near the end is younger than `timestamp`. Mostly the last ones are the
+    /// youngest, so this tells whether a time index has lost its end, at the price of one read.
     fn ends_younger(&self, files: &Files, timestamp: i64) -> Result<bool, Error> {
         const NEAR: u32 = 16 << 10;
         let near = self.size.saturating_sub(NEAR);
@@ -571,7 +578,8 @@ impl Closed {
         Ok(indexes.position_before(relative_offset))
     }
 
-    /// The last entry of the offset index for which `is_before` holds, as it does for all before that.
+    /// The last entry of the offset index for which `is_before` holds, as it does for all before
+    /// that.
     pub(crate) fn last_entry(
         &self,
         files: &Files,
@@ -603,12 +611,14 @@ impl Closed {
         let file = files.open_to_read(self.base, FileKind::Log)?;
         let header = header_at(&*file, entry.position)
             .map_err(|error| files.failed(self.base, FileKind::Log, &error))?;
-        // Older Kafka made one entry for several batches: the offset of the last, the position of the first.
+        // Older Kafka made one entry for several batches: the offset of the last, the position of
+        // the first.
         let possible = self.base..=self.base.plus(i64::from(entry.relative_offset));
         Ok(header.is_some_and(|header| possible.contains(&header.base_offset)))
     }
 
-    /// Kafka leaves zeros at the end of index files when it is killed, and a crash can leave anything.
+    /// Kafka leaves zeros at the end of index files when it is killed, and a crash can leave
+    /// anything.
     fn entries(&self, files: &Files) -> Result<WrittenEntries, Error> {
         if let Some(entries) = *self.entries.lock() {
             return Ok(entries);
@@ -736,14 +746,14 @@ pub(crate) fn scan_segment(
     let mut at = 0;
     while end.valid < size {
         match scan::step(&buffer[at..], &expected) {
-            scan::Step::Batch(header) => {
+            scan::ScanResult::Batch(header) => {
                 each(end.valid, &header);
                 at += header.size_in_bytes();
                 end.valid += header.size_in_file();
                 end.next = header.next_offset();
                 expected.next = end.next;
             }
-            scan::Step::Incomplete(needed) => {
+            scan::ScanResult::Incomplete(needed) => {
                 let left = (size - end.valid) as usize;
                 if needed > left {
                     end.invalid = Some(format!("{left} bytes of a batch of {needed} or more"));
@@ -760,7 +770,7 @@ pub(crate) fn scan_segment(
                     break;
                 }
             }
-            scan::Step::Invalid(why) => {
+            scan::ScanResult::Invalid(why) => {
                 end.invalid = Some(why);
                 break;
             }

@@ -38,9 +38,10 @@ pub(crate) fn check(args: &Arguments) -> Outcome {
             ));
         }
         (false, false) => complain!(
-            "WARN: No action will be performed as the --execute option is missing. In version 5.0, this command will \
-             require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if \
-             you are scripting this command and want to keep the current default behavior without prompting."
+            "WARN: No action will be performed as the --execute option is missing. In version \
+             5.0, this command will require either --dry-run or --execute to be specified. You \
+             should add the --dry-run option explicitly if you are scripting this command and \
+             want to keep the current default behavior without prompting."
         ),
         _ => {}
     }
@@ -125,7 +126,8 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) ->
             GroupState::Empty | GroupState::Dead => reset_one(args, admin, &group).await?,
             other => {
                 print_error(&format!(
-                    "Assignments can only be reset if the group '{group}' is inactive, but the current state is {other}."
+                    "Assignments can only be reset if the group '{group}' is inactive, but the \
+                     current state is {other}."
                 ))?;
                 Offsets::new()
             }

@@ -60,7 +60,8 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
 
     if !matches!(state, GroupState::Empty | GroupState::Dead) {
         print_error(&format!(
-            "Assignments can only be reset if the group '{id}' is inactive, but the current state is {state}."
+            "Assignments can only be reset if the group '{id}' is inactive, but the current state \
+             is {state}."
         ))?;
         return Ok(Offsets::new());
     }

@@ -3,7 +3,8 @@ use crate::TopicPartition;
 
 /// What happens to the consumer, in order.
 enum Event {
-    /// The group says this from now on: its change of this number, and whether the member is in the group.
+    /// The group says this from now on: its change of this number, and whether the member is in the
+    /// group.
     Group(Option<(u64, Change)>, bool),
     /// The commit of this number ends.
     Ends(u64, CommitOutcome),
@@ -49,8 +50,8 @@ fn change(change: &Change) -> String {
     }
 }
 
-/// Plays the events to a consumer that has partitions 0 and 1, and shows each step that it takes, and `done` with the
-/// number of what was carried out.
+/// Plays the events to a consumer that has partitions 0 and 1, and shows each step that it takes,
+/// and `done` with the number of what was carried out.
 #[track_caller]
 fn check(events: Vec<Event>, expected: &[&str]) {
     let mut rebalance = Rebalance::default();
@@ -90,10 +91,10 @@ fn check(events: Vec<Event>, expected: &[&str]) {
                 rebalance
                     .next(standing, || owned.clone())
                     .map(|step| match step {
-                        Step::Commit(commit, partitions) => {
+                        RebalanceAction::Commit(commit, partitions) => {
                             shown(&format!("commit {commit}:"), &partitions)
                         }
-                        Step::Tell(told) => change(&told),
+                        RebalanceAction::Tell(told) => change(&told),
                     }),
             );
         }
@@ -127,7 +128,8 @@ fn a_revocation_commits_and_then_tells_once() {
 
 #[test]
 fn what_is_others_by_now_is_lost() {
-    // Before the poll, while the commit goes on, by its response, and between the commit and the telling.
+    // Before the poll, while the commit goes on, by its response, and between the commit and the
+    // telling.
     check(vec![lose(8, &[0, 1]), Hears], &["lost 0 1", "done 8"]);
     check(
         vec![revoke(7, &[1]), lose(8, &[0, 1]), Hears],

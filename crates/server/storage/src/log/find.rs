@@ -1,7 +1,7 @@
 //! Finding records without reading them: where they start and end in a segment's file.
 //!
-//! The index leads near to both places, and a few headers from there to the batch. So what a reader
-//! gets costs the same to find, however much it is.
+//! The index leads close to both positions, and a few headers from there to the exact batch. So the
+//! cost of a search does not grow with the amount of records.
 use super::{
     Log,
     read::{FirstBatch, Segment, nothing_at},
@@ -21,16 +21,16 @@ use records::BatchHeader;
 use std::sync::atomic::Ordering::Acquire;
 
 /// Bytes that the disk is asked for at once, when it must be asked.
-const READ_AHEAD: usize = 2 << 20;
+const READ_AHEAD_BYTES: usize = 2 << 20;
 
 /// Where a batch ends, and the offset after it.
 #[derive(Clone, Copy, Debug)]
-struct End {
+struct BatchEnd {
     position: u32,
     next_offset: Offset,
 }
 
-impl End {
+impl BatchEnd {
     fn of(position: u32, header: &BatchHeader) -> Self {
         Self {
             position: position.saturating_add(header.size_in_file()),
@@ -40,8 +40,8 @@ impl End {
 }
 
 impl Log {
-    /// What [`read`](Self::read) returns, but what is not in memory stays in its file until it is
-    /// sent.
+    /// Like [`read`](Self::read), but records that are not in the tail cache stay in their file
+    /// until they are sent.
     pub fn find(&self, read: Read) -> Result<RecordLocation, Error> {
         self.undisturbed(|| {
             let Some(read) = self.bounded(read)? else {
@@ -54,7 +54,8 @@ impl Log {
         })
     }
 
-    /// The same for one who has no memory to spare for records.
+    /// Like [`find`](Self::find), but skips the tail cache, for a caller that must not hold records
+    /// in memory.
     pub fn find_in_files(&self, read: Read) -> Result<RecordLocation, Error> {
         self.undisturbed(|| match self.bounded(read)? {
             Some(read) => self.find_in_segments(&read),
@@ -63,7 +64,7 @@ impl Log {
     }
 
     fn find_in_segments(&self, read: &Read) -> Result<RecordLocation, Error> {
-        // Before the look, so that a truncation after it is noticed.
+        // Read before the search, so that any later truncation is noticed.
         let truncations = self.truncations();
         let found = self.in_segments(read, |segment| self.find_in(segment, read, truncations))?;
         Ok(found.unwrap_or_else(|| RecordLocation::Memory(nothing_at(read.from))))
@@ -80,6 +81,7 @@ impl Log {
             Some(FirstBatch::Nothing(found)) => return Ok(Some(RecordLocation::Memory(found))),
             Some(FirstBatch::Batch(position, header)) => (position, header),
         };
+
         let base = segment.base();
         let file = self.files.open_to_read(base, FileKind::Log)?;
         if crate::fs::may_wait() {
@@ -90,6 +92,9 @@ impl Log {
         if first.size_in_bytes() > read.max_bytes {
             self.check_long_batch(&*file, base, position)?;
         }
+
+        // The range ends at the reader's limit, the segment's end or known damage, whichever is
+        // first.
         let wanted = u32::try_from(read.max_bytes)
             .unwrap_or(u32::MAX)
             .max(first.size_in_file());
@@ -105,10 +110,11 @@ impl Log {
         let end = self.last_end(
             &*file,
             segment,
-            End::of(position, &first),
+            BatchEnd::of(position, &first),
             limit,
             read.upper_bound,
         )?;
+
         Ok(Some(RecordLocation::File(FileRecords {
             log: self.this.upgrade().expect("somebody is calling"),
             file,
@@ -127,8 +133,8 @@ impl Log {
         })))
     }
 
-    /// Checks a batch that is sent although it is longer than the reader allows: nothing else
-    /// bounds what is promised, and its length is not under its CRC.
+    /// Verifies a batch that is sent although it exceeds the reader's limit. The CRC does not cover
+    /// its length, so a damaged length could otherwise announce a response of any size.
     fn check_long_batch(
         &self,
         file: &dyn LogFile,
@@ -156,24 +162,26 @@ impl Log {
         &self,
         file: &dyn LogFile,
         segment: &Segment,
-        first: End,
+        first: BatchEnd,
         limit: u32,
         upper_bound: Offset,
-    ) -> Result<End, Error> {
-        let fits = |end: &End| end.position <= limit && end.next_offset <= upper_bound;
-        let near = self
+    ) -> Result<BatchEnd, Error> {
+        let fits = |end: &BatchEnd| end.position <= limit && end.next_offset <= upper_bound;
+
+        // The index saves most headers, if the batch that it points to is plausible.
+        let index_entry = self
             .last_indexed(segment, limit, upper_bound)?
             .filter(|entry| entry.position > first.position);
-        if let Some(entry) = near
+        if let Some(entry) = index_entry
             && let Some((position, header)) = self.batch_at(file, segment, entry.position)?
             && position == entry.position
             && (first.next_offset..upper_bound).contains(&header.base_offset)
         {
-            let before = End {
+            let before = BatchEnd {
                 position,
                 next_offset: header.base_offset,
             };
-            let end = self.follow(file, segment, before, fits)?;
+            let end = self.scan_while(file, segment, before, fits)?;
             // A batch that is left out is not checked, so its offset counts only if the index
             // agrees.
             let indexed = segment.base().plus(i64::from(entry.relative_offset));
@@ -181,27 +189,27 @@ impl Log {
                 return Ok(end);
             }
         }
-        self.follow(file, segment, first, fits)
+        self.scan_while(file, segment, first, fits)
     }
 
     /// Goes from batch to batch for as long as their ends fit.
-    fn follow(
+    fn scan_while(
         &self,
         file: &dyn LogFile,
         segment: &Segment,
-        mut end: End,
-        fits: impl Fn(&End) -> bool,
-    ) -> Result<End, Error> {
+        mut end: BatchEnd,
+        fits: impl Fn(&BatchEnd) -> bool,
+    ) -> Result<BatchEnd, Error> {
         let mut headers =
             HeaderScan::new(file, end.position, segment.size()).up_to(self.end_of(segment));
         loop {
             match headers.next(&self.files, segment.base()) {
                 Ok(Some((position, header)))
-                    if position == end.position && fits(&End::of(position, &header)) =>
+                    if position == end.position && fits(&BatchEnd::of(position, &header)) =>
                 {
-                    end = End::of(position, &header);
+                    end = BatchEnd::of(position, &header);
                 }
-                // The next reader begins there, and is told.
+                // The next read begins at the damage, and gets the error.
                 Ok(_) | Err(Error::Corrupt { .. }) => return Ok(end),
                 Err(error) => return Err(error),
             }
@@ -212,7 +220,7 @@ impl Log {
         self.truncations.load(Acquire)
     }
 
-    /// Takes note of what was found damaged while it was sent.
+    /// Records damage that was found while records were sent, and returns its error.
     pub(crate) fn note_damage(&self, records: &FileRecords, damage: Damage) -> Error {
         let error = match damage {
             Damage::Crc(position) => corrupt(
@@ -230,13 +238,13 @@ impl Log {
             corrected => corrected,
         };
         if self.truncations() != records.truncations {
-            // It was no damage.
+            // A truncation has changed the file under the reader, which only looks like damage.
             self.files.damaged.clear();
         }
         noted.err().unwrap_or(error)
     }
 
-    /// The batch whose offset or length is wrong.
+    /// Returns the error for the batch whose offset or length is wrong.
     fn find_disorder(&self, records: &FileRecords) -> Error {
         let headers = HeaderScan::new(&*records.file, records.start, records.end);
         let mut headers = headers.up_to(records.next_offset);
@@ -252,13 +260,13 @@ impl Log {
         }
     }
 
-    /// The batch that the file ends in.
+    /// Returns the error for the batch in which the file ends too early.
     fn find_cut(&self, records: &FileRecords) -> Error {
         let mut headers = HeaderScan::new(&*records.file, records.start, records.end);
         loop {
             let position = match headers.next(&self.files, records.segment) {
                 Ok(Some((position, header)))
-                    if End::of(position, &header).position > records.position =>
+                    if BatchEnd::of(position, &header).position > records.position =>
                 {
                     position
                 }
@@ -286,7 +294,7 @@ impl Log {
         let position = records.position;
         if crate::fs::may_wait() {
             self.checked.forget(&records.file);
-            let ahead = records.len().min(READ_AHEAD) as u64;
+            let ahead = records.len().min(READ_AHEAD_BYTES) as u64;
             records.file.read_ahead(u64::from(position), ahead);
         }
 

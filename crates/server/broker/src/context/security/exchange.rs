@@ -1,6 +1,8 @@
-//! The server's side of one SASL authentication: messages in, messages out, and a principal at the end.
+//! The server's side of one SASL authentication: messages in, messages out, and a principal at the
+//! end.
 //!
-//! An unknown user gets the same responses as one with a wrong password. Only the broker's own log tells them apart.
+//! An unknown user gets the same responses as one with a wrong password. Only the broker's own log
+//! tells them apart.
 use super::mechanisms::{EnabledMechanism, ITERATIONS, ScramVerifier, TokenVerifier, Verifier};
 use crate::context::{principal::Principal, read_threads::on_read_thread};
 use ::metadata::{MetadataImage, ScramMechanism};
@@ -26,7 +28,7 @@ pub(crate) struct Exchange {
     scram: Option<(AwaitsProof, String, Result<Login, &'static str>)>,
 }
 
-pub(crate) enum Step {
+pub(crate) enum ExchangeOutcome {
     Challenge(Vec<u8>, Box<Exchange>),
     /// With the server's last message.
     Done(Vec<u8>, Login),
@@ -72,7 +74,7 @@ impl Exchange {
         message: &[u8],
         image: &MetadataImage,
         now_ms: i64,
-    ) -> Result<Step, Failure> {
+    ) -> Result<ExchangeOutcome, Failure> {
         let Self { enabled, scram } = self;
         match (&enabled.verifier, scram) {
             (Verifier::Plain(users), _) => verify_plain(users, message),
@@ -88,7 +90,7 @@ impl Exchange {
                 };
                 let (challenge, awaits) =
                     first.challenge(&credential, &format!("{:032x}", rand::random::<u128>()));
-                Ok(Step::Challenge(
+                Ok(ExchangeOutcome::Challenge(
                     challenge,
                     Box::new(Self {
                         enabled,
@@ -98,7 +100,9 @@ impl Exchange {
             }
             (Verifier::Scram(_), Some((awaits, name, login))) => {
                 let reason = match (awaits.verify(message), login) {
-                    (Ok(signature), Ok(login)) => return Ok(Step::Done(signature, login)),
+                    (Ok(signature), Ok(login)) => {
+                        return Ok(ExchangeOutcome::Done(signature, login));
+                    }
                     (Err(error @ security::Error::Malformed { .. }), _) => {
                         return Err(Failure {
                             name,
@@ -124,7 +128,10 @@ impl Exchange {
     }
 }
 
-fn verify_plain(users: &BTreeMap<String, String>, message: &[u8]) -> Result<Step, Failure> {
+fn verify_plain(
+    users: &BTreeMap<String, String>,
+    message: &[u8],
+) -> Result<ExchangeOutcome, Failure> {
     let credentials = plain::Credentials::read(message).map_err(|error| Failure::public(&error))?;
     let password = users.get(&credentials.username).map(String::as_str);
     if credentials.check(password).is_err() {
@@ -142,7 +149,7 @@ fn verify_plain(users: &BTreeMap<String, String>, message: &[u8]) -> Result<Step
         });
     }
 
-    Ok(Step::Done(
+    Ok(ExchangeOutcome::Done(
         Vec::new(),
         Login {
             principal: Principal::user(&credentials.username),
@@ -151,14 +158,14 @@ fn verify_plain(users: &BTreeMap<String, String>, message: &[u8]) -> Result<Step
     ))
 }
 
-fn forwarded_user(message: &[u8]) -> Result<Step, Failure> {
+fn forwarded_user(message: &[u8]) -> Result<ExchangeOutcome, Failure> {
     let credentials = plain::Credentials::read(message).map_err(|error| Failure::public(&error))?;
     let identity = credentials
         .username
         .strip_prefix(FORWARDED_USER_PREFIX)
         .and_then(Identity::parse);
     let identity = identity.ok_or_else(|| Failure::public(&"this listener takes no passwords"))?;
-    Ok(Step::Done(
+    Ok(ExchangeOutcome::Done(
         Vec::new(),
         Login {
             principal: identity.into(),
@@ -203,7 +210,8 @@ fn user_credential(
     }
 }
 
-/// The password of a delegation token follows from its id (KIP-48). It is hashed for any id, so that an unknown one takes as long.
+/// The password of a delegation token follows from its id (KIP-48). It is hashed for any id, so
+/// that an unknown one takes as long.
 async fn token_credential(
     verifier: &ScramVerifier,
     id: &str,
@@ -240,7 +248,8 @@ async fn token_credential(
     (credential, login)
 }
 
-/// A refusal ends the exchange at once. RFC 7628 has one more round trip for it, which several clients take for a success.
+/// A refusal ends the exchange at once. RFC 7628 has one more round trip for it, which several
+/// clients take for a success.
 async fn verify_token(
     TokenVerifier {
         keys,
@@ -249,7 +258,7 @@ async fn verify_token(
     }: &TokenVerifier,
     message: &[u8],
     now_ms: i64,
-) -> Result<Step, Failure> {
+) -> Result<ExchangeOutcome, Failure> {
     let request = oauthbearer::Request::read(message).map_err(|error| Failure::public(&error))?;
     let invalid = |error| Failure::public(&format_args!("invalid_token: {error}"));
     let token = Token::parse(&request.token).map_err(invalid)?;
@@ -260,7 +269,8 @@ async fn verify_token(
         .map_err(|error| Failure::public(&error))?;
 
     let claims = jwt::unverified_claims(&request.token).unwrap_or_default();
-    // Entra ID sends a link in place of many groups (OpenID Connect Core, section 5.6.2). The user would escape their denials.
+    // Entra ID sends a link in place of many groups (OpenID Connect Core, section 5.6.2). The user
+    // would escape their denials.
     if !groups_claim.is_empty() && claims["_claim_names"].get(groups_claim.as_str()).is_some() {
         let reason = format!(
             "the token has only a link to its claim `{groups_claim}`; let the identity provider send fewer groups"
@@ -276,7 +286,7 @@ async fn verify_token(
         &group_names(&claims, groups_claim),
     )
     .into();
-    Ok(Step::Done(
+    Ok(ExchangeOutcome::Done(
         Vec::new(),
         Login {
             principal,
@@ -285,7 +295,8 @@ async fn verify_token(
     ))
 }
 
-/// The name of a claim can have dots itself, as a URL does. A text is one group, because a name from LDAP has commas and spaces.
+/// The name of a claim can have dots itself, as a URL does. A text is one group, because a name
+/// from LDAP has commas and spaces.
 fn group_names<'a>(claims: &'a Value, name: &str) -> Vec<&'a str> {
     let nested = || {
         name.split('.')

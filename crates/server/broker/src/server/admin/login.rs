@@ -1,13 +1,14 @@
-//! The users of the admin port: those of the node's own listeners with SASL, with the rights that its authorizer gives them.
+//! The users of the admin port: those of the node's own listeners with SASL, with the rights that
+//! its authorizer gives them.
 //!
-//! The other HTTP ports ask a broker over the network. This one runs both sides of the same SASL exchange in the process, so it
-//! also works on a node that is only a controller.
+//! The other HTTP ports ask a broker over the network. This one runs both sides of the same SASL
+//! exchange in the process, so it also works on a node that is only a controller.
 use super::NodeStatus;
 use crate::context::{
     NodeContext,
     principal::Principal,
     security::{
-        exchange::{Exchange, Login, Step},
+        exchange::{Exchange, ExchangeOutcome, Login},
         mechanisms::EnabledMechanism,
     },
 };
@@ -107,8 +108,8 @@ async fn exchange(
             .await
             .ok()?
         {
-            Step::Done(_, login) => return Some(login),
-            Step::Challenge(challenge, next) => (challenge, next),
+            ExchangeOutcome::Done(_, login) => return Some(login),
+            ExchangeOutcome::Challenge(challenge, next) => (challenge, next),
         };
         // The iterations of SCRAM must not hold up the probes.
         let (response, advanced) =

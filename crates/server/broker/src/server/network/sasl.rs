@@ -1,8 +1,10 @@
-//! The SASL session of one connection: which frames belong to an authentication, and what they are answered with.
+//! The SASL session of one connection: which frames belong to an authentication, and what they are
+//! answered with.
 //!
-//! Before the authentication, only ApiVersions reaches a handler. After SaslHandshake version 0 the messages of the mechanism come
-//! in bare frames; after version 1 they come in SaslAuthenticate. A session with a lifetime can be renewed on the same connection,
-//! by the same principal with the same mechanism. A request that arrives after its end closes the connection.
+//! Before the authentication, only ApiVersions reaches a handler. After SaslHandshake version 0 the
+//! messages of the mechanism come in bare frames; after version 1 they come in SaslAuthenticate. A
+//! session with a lifetime can be renewed on the same connection, by the same principal with the
+//! same mechanism. A request that arrives after its end closes the connection.
 //!
 //! Sources: KIP-43 (handshake), KIP-152 (SaslAuthenticate), KIP-368 (re-authentication).
 use crate::context::{
@@ -10,7 +12,7 @@ use crate::context::{
     principal::Principal,
     security::{
         SecureListener,
-        exchange::{Exchange, Failure, Login, Step},
+        exchange::{Exchange, ExchangeOutcome, Failure, Login},
         mechanisms::SaslMechanisms,
     },
 };
@@ -41,7 +43,8 @@ pub(super) struct SaslSession {
 }
 
 enum State {
-    /// A trusted proxy on a listener without SASL. With its first request it can name the user whom the connection is for.
+    /// A trusted proxy on a listener without SASL. With its first request it can name the user whom
+    /// the connection is for.
     Proxy,
     AwaitsHandshake,
     Exchanging {
@@ -237,8 +240,8 @@ impl SaslSession {
             .respond(message, &node.image(), node.now_ms())
             .await?
         {
-            Step::Done(message, login) => (message, login),
-            Step::Challenge(message, exchange) => {
+            ExchangeOutcome::Done(message, login) => (message, login),
+            ExchangeOutcome::Challenge(message, exchange) => {
                 self.state = State::Exchanging { exchange, is_bare };
                 return Ok((message, None, Progress::Continues));
             }
