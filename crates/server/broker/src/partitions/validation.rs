@@ -1,11 +1,13 @@
-//! What a topic accepts from a producer, in the words of the protocol.
+//! Validates a produced batch against the settings of its topic.
 //!
-//! The rules themselves are [`records::validate`]'s; here they get the topic's settings, the limits that only
-//! the broker knows, and Kafka's error codes.
+//! The rules themselves are [`records::validate`]'s; here they get the topic's settings, the limits
+//! that only the broker knows, and Kafka's error codes.
 //!
-//! Every record is looked at, so compressed batches are inflated, piece by piece. That may take long: a batch of 100 KB can
-//! inflate to gigabytes. On a thread that serves connections only [`MAX_INLINE_BYTES`] bytes of a batch are inflated, and for no longer
-//! than [`MAX_INLINE_TIME`] in a row; what needs more is judged by [`ProducedBatch::validate_on_pool`] on a thread of its own.
+//! Every record is looked at, so compressed batches are inflated, piece by piece. That may take
+//! long: a batch of 100 KB can inflate to gigabytes. On a thread that serves connections only
+//! [`MAX_INLINE_BYTES`] bytes of a batch are inflated, and for no longer than [`MAX_INLINE_TIME`]
+//! in a row; what needs more is validated by [`ProducedBatch::validate_on_pool`] on a thread of its
+//! own.
 use bytes::{Bytes, BytesMut};
 use config::{TimestampType, TopicCompression, TopicConfig};
 use host::threads::Threads;
@@ -24,21 +26,23 @@ use wire::Text;
 /// First version of Produce whose clients know zstd (KIP-110).
 const ZSTD_FROM_VERSION: i16 = 7;
 
-/// Bytes that a batch may inflate to on a thread that serves connections: one or two milliseconds, with gzip three.
+/// Bytes that a batch may inflate to on a thread that serves connections: one or two milliseconds,
+/// with gzip three.
 const MAX_INLINE_BYTES: usize = 1 << 20;
-/// A body of so many bytes will inflate to more than [`MAX_INLINE_BYTES`], so that it is not tried.
+/// A larger compressed body is likely to exceed [`MAX_INLINE_BYTES`], so it goes to the pool at
+/// once.
 const MAX_INLINE_BODY: usize = MAX_INLINE_BYTES / 4;
 /// The same where another codec has to be written, which takes many times as long.
 const MAX_INLINE_BODY_TO_RECOMPRESS: usize = MAX_INLINE_BYTES / 32;
-/// How long such a thread may inflate batches, one after another, before others take over.
+/// How long a connection's thread may inflate batches in a row, before the pool gets the rest.
 const MAX_INLINE_TIME: Duration = Duration::from_millis(5);
 
-/// The threads that inflate long batches. Their number is bounded, and with it the memory: each holds one piece of a batch, and
-/// with zstd its window.
+/// The threads that inflate long batches. Their number is bounded, and with it the memory: each
+/// holds one piece of a batch, and with zstd its window.
 #[derive(Debug)]
 pub(crate) struct DecompressionPool {
     threads: Threads,
-    free: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl DecompressionPool {
@@ -46,12 +50,12 @@ impl DecompressionPool {
         let count = (threads.cores() / 2).clamp(1, 4);
         Self {
             threads,
-            free: Arc::new(Semaphore::new(count)),
+            permits: Arc::new(Semaphore::new(count)),
         }
     }
 }
 
-/// Why a batch is not appended, as the answer has it.
+/// Why a batch is not appended, in the form of the response.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BatchError {
     pub code: ErrorCode,
@@ -60,7 +64,7 @@ pub(crate) struct BatchError {
 }
 
 impl BatchError {
-    fn because(code: ErrorCode, message: String) -> Self {
+    fn with_message(code: ErrorCode, message: String) -> Self {
         Self {
             code,
             message: Some(message),
@@ -101,14 +105,14 @@ impl From<Rejected> for BatchError {
             .collect();
         Self {
             code,
-            message: Some(in_full(&rejected)),
+            message: Some(message_with_causes(&rejected)),
             record_errors,
         }
     }
 }
 
-/// With the causes, which say what is wrong with the bytes.
-fn in_full(rejected: &Rejected) -> String {
+/// Returns the message with its causes, which say what is wrong with the bytes.
+fn message_with_causes(rejected: &Rejected) -> String {
     let mut message = rejected.to_string();
     let mut cause = std::error::Error::source(rejected);
     while let Some(error) = cause {
@@ -130,16 +134,20 @@ pub(crate) struct ProducedBatch {
 }
 
 impl ProducedBatch {
-    /// The batch to append, or `None` if that takes longer to say than the thread has time. `since` is when it began with
-    /// the first of several.
+    /// Validates on the calling thread, and returns the batch to append. Returns `None` if that
+    /// would take too long. `since` is when the caller began with the first of its batches.
     ///
-    /// The batch is a slice of the request unless the topic stores another codec, or the producer's header named a wrong
-    /// greatest timestamp. The log stamps its own time of append.
-    pub(crate) fn accept(&self, since: Instant) -> Option<Result<RecordBatch, BatchError>> {
+    /// The batch is a slice of the request unless the topic stores another codec, or the producer's
+    /// header named a wrong greatest timestamp. The log stamps its own time of append.
+    pub(crate) fn validate_inline(
+        &self,
+        since: Instant,
+    ) -> Option<Result<RecordBatch, BatchError>> {
         let batch = match self.one_batch() {
             Ok(batch) => batch,
             Err(refused) => return Some(Err(refused)),
         };
+
         let sent = batch.compression().unwrap_or_default();
         let stored = codec(&self.topic).map_or(sent, Codec::compression);
         let max_inline_body = if stored == sent {
@@ -158,39 +166,43 @@ impl ProducedBatch {
             Err(Rejected::Unreadable(Error::TooLarge {
                 limit: MAX_INLINE_BYTES,
             })) => None,
-            validated => Some(self.settle(&batch, validated, MAX_INLINE_BYTES)),
+            validated => Some(self.batch_to_store(&batch, validated, MAX_INLINE_BYTES)),
         }
     }
 
-    /// As [`Self::accept`], however long it takes, on another thread. Who comes first is served first.
+    /// Like [`Self::validate_inline`], but on another thread and without a limit on time. Callers
+    /// are served in order.
     pub(crate) async fn validate_on_pool(
         self,
         decompression_pool: &DecompressionPool,
     ) -> Result<RecordBatch, BatchError> {
-        let turn = decompression_pool
-            .free
+        let permit = decompression_pool
+            .permits
             .clone()
             .acquire_owned()
             .await
             .expect("the semaphore is never closed");
         let validated = decompression_pool.threads.blocking(move || {
-            let _turn = turn;
+            // The thread owns the permit, because it goes on if the caller is dropped.
+            let _permit = permit;
             let batch = self.one_batch()?;
             let limit = records::inflated_limit(self.topic.max_message_bytes.as_usize());
             let validated = self.check_records(&batch, limit);
-            self.settle(&batch, validated, limit)
+            self.batch_to_store(&batch, validated, limit)
         });
         validated
             .await
-            .expect("the judgement of a batch does not panic")
+            .expect("the validation of a batch does not panic")
     }
 
+    /// Parses the single batch, and checks what needs no decompression.
     fn one_batch(&self) -> Result<RecordBatch, BatchError> {
         let batch = validate::one_batch(self.records.clone())?;
         if matches!(batch.compression(), Ok(Compression::Zstd)) && self.version < ZSTD_FROM_VERSION
         {
             return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
         }
+
         // Both what is sent and what is stored must fit.
         let size = batch.bytes().len();
         let limit = self.topic.max_message_bytes.as_usize();
@@ -214,7 +226,8 @@ impl ProducedBatch {
         validate::for_produce_within(batch, &rules, max_size, self.now_ms)
     }
 
-    /// As in Kafka, the limit applies only to compressed batches. `max.message.bytes` bounds the others.
+    /// As in Kafka, the limit applies only to compressed batches. `max.message.bytes` bounds the
+    /// others.
     fn check_record_sizes(
         &self,
         batch: &RecordBatch,
@@ -229,15 +242,17 @@ impl ProducedBatch {
             let limit = self.max_record_size;
             if size > limit {
                 let message = format!(
-                    "record {index} has {size} bytes after decompression and the topic takes {limit} (max.decompressed.message.bytes)"
+                    "record {index} has {size} bytes after decompression and the topic takes \
+                     {limit} (max.decompressed.message.bytes)"
                 );
-                return Err(BatchError::because(ErrorCode::INVALID_RECORD, message));
+                return Err(BatchError::with_message(ErrorCode::INVALID_RECORD, message));
             }
         }
         Ok(())
     }
 
-    fn settle(
+    /// Turns the result of [`Self::check_records`] into the batch to store, or the client's error.
+    fn batch_to_store(
         &self,
         batch: &RecordBatch,
         validated: Result<validate::Accepted, Rejected>,
@@ -245,15 +260,15 @@ impl ProducedBatch {
     ) -> Result<RecordBatch, BatchError> {
         let max_size = self.topic.max_message_bytes.as_usize();
         let accepted = validated.map_err(|rejected| match rejected {
-            // The batch would be too large as it is stored. Or its records are, and Java's producer then sends them in
-            // smaller batches.
+            // The batch would be too large as it is stored. Or its records are, and Java's producer
+            // then sends them in smaller batches.
             Rejected::Unreadable(Error::TooLarge { limit })
                 if limit == max_size || batch.record_count > 1 =>
             {
                 let message = format!(
                     "the records of the batch take more than {limit} bytes (max.message.bytes)"
                 );
-                BatchError::because(ErrorCode::MESSAGE_TOO_LARGE, message)
+                BatchError::with_message(ErrorCode::MESSAGE_TOO_LARGE, message)
             }
             rejected => rejected.into(),
         })?;
@@ -263,10 +278,11 @@ impl ProducedBatch {
             self.check_record_sizes(batch, inflated_limit)?;
         }
 
-        if accepted.body.as_ptr() == batch.body().as_ptr()
-            && (accepted.header == *batch.header()
-                || self.topic.message_timestamp_type == TimestampType::LogAppendTime)
-        {
+        // With the log's append time, the log rewrites the header's timestamp anyway.
+        let is_body_unchanged = accepted.body.as_ptr() == batch.body().as_ptr();
+        let is_header_usable = accepted.header == *batch.header()
+            || self.topic.message_timestamp_type == TimestampType::LogAppendTime;
+        if is_body_unchanged && is_header_usable {
             return Ok(batch.clone());
         }
 
@@ -280,7 +296,7 @@ impl ProducedBatch {
 fn too_large(size: usize, limit: usize) -> BatchError {
     let message =
         format!("the batch has {size} bytes and the topic takes {limit} (max.message.bytes)");
-    BatchError::because(ErrorCode::MESSAGE_TOO_LARGE, message)
+    BatchError::with_message(ErrorCode::MESSAGE_TOO_LARGE, message)
 }
 
 fn rules(topic: &TopicConfig) -> Rules {

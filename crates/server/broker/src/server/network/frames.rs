@@ -1,22 +1,26 @@
-//! Cuts a connection's byte stream into request frames: a length of four bytes, then that many bytes.
+//! Cuts a connection's byte stream into request frames: a length of four bytes, then that many
+//! bytes.
 //!
-//! A frame is a slice of the buffer it was read into, never a copy. Memory follows the bytes that arrived,
-//! not the length a peer claims: a long frame is given room as it comes in. An idle connection owns no buffer, and
-//! one that waits for the rest of a short frame owns no more than it has.
+//! A frame is a slice of the buffer it was read into, never a copy. Memory follows the bytes that
+//! arrived, not the length a peer claims: a long frame is given room as it comes in. An idle
+//! connection owns no buffer, and one that waits for the rest of a short frame owns no more than it
+//! has.
 use crate::api::request::ReadBuffer;
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Room offered to a read when nothing is known of what comes.
+/// The size of a read when nothing is known of the next frame.
 const READ_SIZE: usize = 64 << 10;
-/// Most room that is offered to a peer that sends one short frame after the other as fast as it is read: more frames
-/// for one system call, and more batches for one write to the log.
+/// The maximum size of a read from a peer that keeps sending short frames. A larger read gives more
+/// frames for one system call, and more batches for one write to the log.
 const BUSY_READ_SIZE: usize = 256 << 10;
-/// A frame up to this length gets its whole room at once, so that it is read without moving, once a little of it is there.
+/// A frame up to this length gets its whole room at once, so that it is read without moving, once a
+/// little of it is there.
 const MAX_PREALLOCATED_FRAME: usize = 2 << 20;
-/// How much more room than what arrived a frame gets.
+/// A frame gets at most this multiple of the bytes that have arrived, so that a false length costs
+/// little memory.
 const GROWTH_FACTOR: usize = 64;
-/// As much is moved to a buffer of its size when a connection waits for more.
-const MOVED: usize = 4 << 10;
+/// While a connection waits, a partial frame up to this size is copied out of its large buffer.
+const MAX_COPIED_REMAINDER: usize = 4 << 10;
 const LENGTH_PREFIX: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,8 +40,8 @@ pub(crate) struct Frames {
     limit: usize,
     /// Room that the last frame needed; the next one is likely as long.
     last_frame: usize,
-    /// Room that short frames are likely to fill together.
-    busy: usize,
+    /// The size of a read for short frames. It adapts to how much the peer sends.
+    adaptive_read_size: usize,
     /// Bytes of memory that a frame may keep alive, together with those that arrived beside it.
     buffer_size: usize,
 }
@@ -48,7 +52,7 @@ impl Frames {
             buffer: BytesMut::new(),
             limit,
             last_frame: 0,
-            busy: READ_SIZE,
+            adaptive_read_size: READ_SIZE,
             buffer_size: 0,
         }
     }
@@ -82,7 +86,7 @@ impl Frames {
         self.buffer.is_empty()
     }
 
-    /// Bytes of memory that it has, those of frames that were cut off it included.
+    /// Returns the size of the buffer's allocation, including the frames that were cut from it.
     pub(crate) fn size(&self) -> usize {
         if self.buffer.capacity() == 0 {
             0
@@ -91,15 +95,20 @@ impl Frames {
         }
     }
 
-    /// What the buffer will grow by before more of a long frame can be read; nothing for short ones.
+    /// What the buffer will grow by before more of a long frame can be read; nothing for short
+    /// ones.
     pub(crate) fn growth(&self) -> Result<usize, Error> {
-        let missing = if self.is_long()? { self.missing()? } else { 0 };
+        let missing = if self.is_long()? {
+            self.next_read_size()?
+        } else {
+            0
+        };
         Ok(if self.must_grow(missing) { missing } else { 0 })
     }
 
     /// The buffer to read into, with room for what is known to come.
     pub(crate) fn room(&mut self) -> Result<&mut BytesMut, Error> {
-        let missing = self.missing()?;
+        let missing = self.next_read_size()?;
         if self.must_grow(missing) || self.buffer.is_empty() {
             if self.is_long()? {
                 // Not a byte more than was asked for, where `reserve` would double what is there.
@@ -125,32 +134,33 @@ impl Frames {
     }
 
     /// Room that the next read should have.
-    fn missing(&self) -> Result<usize, Error> {
-        Ok(match self.announced_length()? {
-            None => self.last_frame.max(self.busy),
-            Some(length) => {
-                let missing = (LENGTH_PREFIX + length)
-                    .saturating_sub(self.buffer.len())
-                    .max(1);
-                // Others will follow a short one; a long one is to have its buffer for itself.
-                let others = if length <= self.busy / 4 {
-                    self.busy
-                } else {
-                    0
-                };
-                let arrived = self.buffer.len();
-                let eager = MAX_PREALLOCATED_FRAME.min(READ_SIZE.max(GROWTH_FACTOR * arrived));
-                missing.max(others).min(eager.max(arrived))
-            }
-        })
+    fn next_read_size(&self) -> Result<usize, Error> {
+        let Some(length) = self.announced_length()? else {
+            return Ok(self.last_frame.max(self.adaptive_read_size));
+        };
+        let arrived = self.buffer.len();
+        let missing = (LENGTH_PREFIX + length).saturating_sub(arrived).max(1);
+
+        // A short frame shares its buffer with those that follow. A long one gets its own.
+        let is_short = length <= self.adaptive_read_size / 4;
+        let wanted = if is_short {
+            missing.max(self.adaptive_read_size)
+        } else {
+            missing
+        };
+
+        // The announced length is trusted only in proportion to what has arrived. Beyond the
+        // preallocated size, the buffer doubles.
+        let preallocated = (GROWTH_FACTOR * arrived).clamp(READ_SIZE, MAX_PREALLOCATED_FRAME);
+        Ok(wanted.min(preallocated.max(arrived)))
     }
 
-    /// A read brought `count` bytes, and `room` of them would have fitted.
+    /// Adapts the size of reads, after one has filled `count` of `room` bytes.
     pub(crate) fn note_read(&mut self, count: usize, room: usize) {
         if count == room {
-            self.busy = (self.busy * 2).min(BUSY_READ_SIZE);
-        } else if count < self.busy / 4 {
-            self.busy = (self.busy / 2).max(READ_SIZE);
+            self.adaptive_read_size = (self.adaptive_read_size * 2).min(BUSY_READ_SIZE);
+        } else if count < self.adaptive_read_size / 4 {
+            self.adaptive_read_size = (self.adaptive_read_size / 2).max(READ_SIZE);
         }
     }
 
@@ -162,11 +172,13 @@ impl Frames {
         }
     }
 
-    /// Gives the buffer back, but for the little that may be in it.
+    /// Frees the buffer, and keeps only the few bytes that may be in it.
     pub(crate) fn release_unused(&mut self) {
         if self.buffer.is_empty() {
             self.buffer = BytesMut::new();
-        } else if self.buffer.len() <= MOVED && self.buffer_size > 2 * MOVED {
+        } else if self.buffer.len() <= MAX_COPIED_REMAINDER
+            && self.buffer_size > 2 * MAX_COPIED_REMAINDER
+        {
             self.buffer = BytesMut::from(&self.buffer[..]);
             self.buffer_size = self.buffer.len();
         }

@@ -192,7 +192,7 @@ impl Validator {
         index: i32,
         candidate: Candidate,
     ) -> PartitionProduceResponse {
-        match candidate.submitted.accept(self.started) {
+        match candidate.submitted.validate_inline(self.started) {
             Some(Ok(batch)) => self.valid.push(candidate.accept(batch, self.buffer)),
             Some(Err(error)) => return candidate.refuse(context, index, error),
             None => self.deferred.push(candidate),
