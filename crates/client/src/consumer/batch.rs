@@ -24,7 +24,8 @@ impl FetchedBatch {
         &self.batch
     }
 
-    /// Returns the records that were asked for. The batch itself can have others before and after them.
+    /// Returns the records that were asked for. The batch itself can have others before and after
+    /// them.
     pub fn records(&self) -> impl Iterator<Item = Result<Record<'_>, Error>> {
         self.records.iter().filter_map(move |record| match record {
             Ok(record) => self.is_wanted(record.offset.0).then_some(Ok(record)),
@@ -36,7 +37,8 @@ impl FetchedBatch {
         self.from <= offset && self.until.is_none_or(|end| offset < end)
     }
 
-    /// Returns the records that were asked for. They share the memory of the batch and can outlive it.
+    /// Returns the records that were asked for. They share the memory of the batch and can outlive
+    /// it.
     ///
     /// ```no_run
     /// # async fn run(mut consumer: mainstem_client::Consumer) -> Result<(), mainstem_client::Error> {
@@ -55,8 +57,8 @@ impl FetchedBatch {
         std::iter::from_fn(move || started.next()).map(|next| next.map(|(record, _)| record))
     }
 
-    /// Returns a key, a value or a part of one as [`Bytes`] that share the memory of the batch. All of it stays in
-    /// memory as long as they do.
+    /// Returns a key, a value or a part of one as [`Bytes`] that share the memory of the batch. All
+    /// of it stays in memory as long as they do.
     ///
     /// # Panics
     /// If `part` does not belong to a record of this batch.
@@ -64,24 +66,24 @@ impl FetchedBatch {
         self.records.share(part)
     }
 
-    /// Returns the position after the whole batch. Commit it when your program has finished the batch, also if it has
-    /// polled others since.
+    /// Returns the position after the whole batch. Commit it when your program has finished the
+    /// batch, also if it has polled others since.
     ///
-    /// The consumer passes over the markers of transactions and over records that were not asked for. So
-    /// [`Consumer::position`](super::Consumer::position) can be further, and a program that has finished everything
-    /// should commit that.
+    /// The consumer passes over the markers of transactions and over records that were not asked
+    /// for. So [`Consumer::position`](super::Consumer::position) can be further, and a program that
+    /// has finished everything should commit that.
     ///
     /// ```no_run
     /// # use mainstem_client::{Consumer, Error, admin::CommittedOffset, consumer::FetchedBatch};
     /// # async fn finished(consumer: &mut Consumer, batch: &FetchedBatch) -> Result<(), Error> {
-    /// let behind = batch.position_behind();
-    /// let leader_epoch = behind.leader_epoch.unwrap_or(-1);
-    /// let offset = CommittedOffset { offset: behind.offset, leader_epoch, metadata: String::new() };
+    /// let after = batch.position_behind();
+    /// let leader_epoch = after.leader_epoch.unwrap_or(-1);
+    /// let offset = CommittedOffset { offset: after.offset, leader_epoch, metadata: String::new() };
     /// consumer.commit_offsets(&[(batch.at.clone(), offset)].into()).await
     /// # }
     /// ```
     pub fn position_behind(&self) -> Position {
-        behind(&self.batch, self.until)
+        position_after(&self.batch, self.until)
     }
 
     pub(super) fn unreadable(&self, error: &records::Error) -> Error {
@@ -90,11 +92,11 @@ impl FetchedBatch {
 }
 
 /// Returns the position after a batch, or the first offset that is not wanted.
-pub(super) fn behind(batch: &RecordBatch, until: Option<i64>) -> Position {
-    let behind = Position::after(batch);
+pub(super) fn position_after(batch: &RecordBatch, until: Option<i64>) -> Position {
+    let after = Position::after(batch);
     Position {
-        offset: behind.offset.min(until.unwrap_or(i64::MAX)),
-        ..behind
+        offset: after.offset.min(until.unwrap_or(i64::MAX)),
+        ..after
     }
 }
 

@@ -1,7 +1,7 @@
 //! Recognises messages from before Kafka 0.11 (formats v0 and v1), so that they can be skipped.
 //!
-//! They have their offset, length and magic in the same place as batches. A message that wraps compressed ones has
-//! the offset of the last of them.
+//! They have their offset, length and magic in the same place as batches. A message that wraps
+//! compressed ones has the offset of the last of them.
 use records::LOG_OVERHEAD;
 
 /// Several messages in a row.
@@ -62,7 +62,7 @@ fn message(bytes: &[u8]) -> Option<(i8, i64, usize)> {
 pub(super) mod tests {
     use super::*;
 
-    /// One with a value of so many bytes. Nothing here looks behind the magic.
+    /// One with a value of so many bytes. Nothing here looks after the magic.
     pub(in crate::consumer) fn message_of(magic: i8, offset: i64, value: usize) -> Vec<u8> {
         let length = i32::try_from(if magic == 0 { 14 } else { 22 } + value).unwrap();
         let mut bytes = [&offset.to_be_bytes()[..], &length.to_be_bytes(), &[0; 4]].concat();

@@ -1,8 +1,8 @@
 //! Fetched records that wait for the program, in the order in which they came.
 //!
-//! Records of paused partitions are kept apart. They are returned after the pause, and do not count against the
-//! memory for reading ahead, so other partitions continue. Records that a seek or the end of an assignment makes
-//! useless are removed at once.
+//! Records of paused partitions are kept apart. They are returned after the pause, and do not count
+//! against the memory for reading ahead, so other partitions continue. Records that a seek or the
+//! end of an assignment makes useless are removed at once.
 use super::{batch::unreadable, fetcher::Chunk, old_messages::OldMessages, position::Position};
 use crate::{Error, TopicPartition};
 use records::{Batches, RecordBatch};
@@ -25,7 +25,7 @@ pub(super) struct OpenChunk {
 }
 
 impl OpenChunk {
-    /// Returns the next batch, or its error with the position behind it where reading can continue.
+    /// Returns the next batch, or its error with the position after it where reading can continue.
     pub(super) fn next(&mut self) -> Option<Result<RecordBatch, (Error, Option<Position>)>> {
         let error = match self.batches.next()? {
             Ok(batch) => return Some(Ok(batch)),
@@ -47,8 +47,8 @@ impl OpenChunk {
             offset: *from,
             reason: old.reason(),
         };
-        let behind = old.next_offset.max(*from).min(until.unwrap_or(i64::MAX));
-        Some(Err((error, Some(behind.into()))))
+        let after = old.next_offset.max(*from).min(until.unwrap_or(i64::MAX));
+        Some(Err((error, Some(after.into()))))
     }
 }
 
@@ -154,8 +154,8 @@ mod tests {
         TopicPartition::new("t", partition)
     }
 
-    /// Plays the steps, each push being one byte longer than the one before, and shows `current | ready | aside, bytes` by
-    /// `partition:length`.
+    /// Plays the steps, each push being one byte longer than the one before, and shows
+    /// `current | ready | aside, bytes` by `partition:length`.
     #[track_caller]
     fn check(steps: &[Do], expected: &str) {
         let mut queue = Queue::default();

@@ -1,14 +1,15 @@
 //! Reads topics from their beginning, for programs that keep a state in a compacted topic.
 //!
-//! Such a program first reads what the topics have, and then follows them. When it has written something, or when
-//! another program says that it has, it reads up to the present end again.
+//! Such a program first reads what the topics have, and then follows them. When it has written
+//! something, or when another program says that it has, it reads up to the present end again.
 //!
-//! An end is an offset, and the last offsets before it may have no record for the program: markers of transactions,
-//! records of aborted ones, and what compaction has removed. So the position decides whether an end was reached, not
-//! the last record.
+//! An end is an offset, and the last offsets before it may have no record for the program: markers
+//! of transactions, records of aborted ones, and what compaction has removed. So the position
+//! decides whether an end was reached, not the last record.
 //!
-//! A log can be truncated. Then the position is of no use until it was found in the log of the new leader. And the log
-//! may never reach an end that was looked up before, so ends are looked up again while nothing comes.
+//! A log can be truncated. Then the position is of no use until it was found in the log of the new
+//! leader. And the log may never reach an end that was looked up before, so ends are looked up
+//! again while nothing comes.
 use super::{
     Config, ConsumedRecord, Consumer, End, OnOutOfRange, Position, Start, WaitCondition,
     state::State,
@@ -56,8 +57,9 @@ type Ends = Vec<(TopicPartition, i64)>;
 impl Replay {
     /// Begins to read topics from their first records. The topics must exist.
     ///
-    /// `config` says among other things whether only committed records are read. The settings for groups have no
-    /// effect. If records were deleted before they were read, the replay continues with the first one that is left.
+    /// `config` says among other things whether only committed records are read. The settings for
+    /// groups have no effect. If records were deleted before they were read, the replay continues
+    /// with the first one that is left.
     pub async fn open<T: Into<Arc<str>>>(
         cluster: &Cluster,
         topics: impl IntoIterator<Item = T>,
@@ -79,11 +81,12 @@ impl Replay {
         Ok(replay)
     }
 
-    /// Passes records to `apply` until everything was read that the topics have at the time of this call.
+    /// Passes records to `apply` until everything was read that the topics have at the time of this
+    /// call.
     ///
-    /// If only committed records are read, it does not wait for open transactions. Records of partitions that were
-    /// added to a topic are read from this call on. If this call is dropped or fails, the next one continues with the
-    /// next record.
+    /// If only committed records are read, it does not wait for open transactions. Records of
+    /// partitions that were added to a topic are read from this call on. If this call is dropped or
+    /// fails, the next one continues with the next record.
     pub async fn catch_up(&mut self, mut apply: impl FnMut(ConsumedRecord)) -> Result<(), Error> {
         /// After this time without a record, the ends are looked up again.
         const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -110,8 +113,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Waits for the next record and returns it. If this call is dropped, nothing is lost, so it can be a branch of a
-    /// `select!`. After an error, the next call continues.
+    /// Waits for the next record and returns it. If this call is dropped, nothing is lost, so it
+    /// can be a branch of a `select!`. After an error, the next call continues.
     pub async fn next(&mut self) -> Result<ConsumedRecord, Error> {
         self.consumer.state().reset_halted();
         match self.consumer.next().await? {
@@ -126,7 +129,7 @@ impl Replay {
         self.consumer.positions()
     }
 
-    /// Continues behind batches that cannot be read. Until then, each call fails. See
+    /// Continues after batches that cannot be read. Until then, each call fails. See
     /// [`Consumer::skip_unreadable`].
     pub fn skip_unreadable(&mut self) -> bool {
         self.consumer.skip_unreadable()

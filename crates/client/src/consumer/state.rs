@@ -4,7 +4,7 @@
 //! run as jobs, and each call takes over the results that have arrived.
 use super::{
     Config,
-    batch::{FetchedBatch, behind, open},
+    batch::{FetchedBatch, open, position_after},
     fetcher::{EpochRequest, Event, Fetcher, Target},
     group::{Group, GroupDone},
     idle::IdleFetches,
@@ -242,9 +242,9 @@ impl State {
             };
 
             let chunk = &mut opened.chunk;
-            let (error, behind) = match next {
+            let (error, after) = match next {
                 Ok(batch) => {
-                    let behind = behind(&batch, chunk.until);
+                    let after = position_after(&batch, chunk.until);
                     match open(chunk, batch, &self.config) {
                         Ok(Some(found)) => {
                             let batch = found.batch();
@@ -254,33 +254,33 @@ impl State {
                             return Some(found);
                         }
                         Ok(None) => {
-                            self.fetcher.consume(&chunk.at, behind);
+                            self.fetcher.consume(&chunk.at, after);
                             continue;
                         }
-                        Err(error) => (error, Some(behind)),
+                        Err(error) => (error, Some(after)),
                     }
                 }
                 Err(failed) => failed,
             };
 
             let at = chunk.at.clone();
-            self.cannot_read(&at, error, behind);
+            self.cannot_read(&at, error, after);
         }
     }
 
-    /// Handles a batch that cannot be read. `behind` is the position after it, if that is known.
+    /// Handles a batch that cannot be read. `after` is the position after it, if that is known.
     pub(super) fn cannot_read(
         &mut self,
         at: &TopicPartition,
         error: Error,
-        behind: Option<Position>,
+        after: Option<Position>,
     ) {
         let Some(position) = self.fetcher.consumed(at) else {
             return;
         };
         self.drop_fetched(at);
         let warned = crate::Chain(&error).to_string();
-        match self.unreadable.add(at, position.offset, error, behind) {
+        match self.unreadable.add(at, position.offset, error, after) {
             Verdict::FetchAgain => {
                 tracing::warn!(partition = %at, error = warned, "cannot read a batch; fetching it again");
                 self.fetcher.skip_to(at, position);

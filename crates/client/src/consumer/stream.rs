@@ -1,7 +1,7 @@
 //! Returns records one by one. Each one shares the memory of its batch.
 //!
-//! The position moves with each record, so offsets can be committed in the middle of a batch. The rest of a batch is
-//! kept here, and a poll returns it.
+//! The position moves with each record, so offsets can be committed in the middle of a batch. The
+//! rest of a batch is kept here, and a poll returns it.
 use super::{Consumer, FetchedBatch, Position, TimestampType, WaitCondition, state::State};
 use crate::{Error, TopicPartition};
 use bytes::Bytes;
@@ -85,7 +85,8 @@ impl StartedBatch {
         }
     }
 
-    /// Returns the next record, and the position after it. For the last one, that is the position after the batch.
+    /// Returns the next record, and the position after it. For the last one, that is the position
+    /// after the batch.
     pub(super) fn next(&mut self) -> Option<Result<(ConsumedRecord, Position), Error>> {
         let batch = &self.batch;
         loop {
@@ -96,11 +97,11 @@ impl StartedBatch {
             if !batch.is_wanted(record.offset.0) {
                 continue;
             }
-            let mut behind = batch.position_behind();
+            let mut after = batch.position_behind();
             if !self.is_end() {
-                behind.offset = record.offset.0 + 1;
+                after.offset = record.offset.0 + 1;
             }
-            return Some(Ok((ConsumedRecord::new(batch, &record), behind)));
+            return Some(Ok((ConsumedRecord::new(batch, &record), after)));
         }
     }
 
@@ -112,9 +113,9 @@ impl StartedBatch {
 impl Consumer {
     /// Returns the records as a stream.
     ///
-    /// The stream ends when all records up to [`End::Latest`](super::End::Latest) were returned. An error does not
-    /// end it. See [`Consumer::poll`] for batches that cannot be read. If the stream, or the wait for the next
-    /// record, is dropped, nothing is lost.
+    /// The stream ends when all records up to [`End::Latest`](super::End::Latest) were returned. An
+    /// error does not end it. See [`Consumer::poll`] for batches that cannot be read. If the
+    /// stream, or the wait for the next record, is dropped, nothing is lost.
     ///
     /// ```no_run
     /// # async fn run(mut consumer: mainstem_client::Consumer) -> Result<(), mainstem_client::Error> {
@@ -140,7 +141,8 @@ impl Consumer {
 
     /// Waits for the next record and returns it. `None` at the end, as for [`Consumer::stream`].
     ///
-    /// Rebalances happen in this call. If it is dropped, nothing is lost, so it can be a branch of a `select!`.
+    /// Rebalances happen in this call. If it is dropped, nothing is lost, so it can be a branch of
+    /// a `select!`.
     pub async fn next(&mut self) -> Result<Option<ConsumedRecord>, Error> {
         /// After this time, the wait simply begins again.
         const LONG: Duration = Duration::from_secs(3600);
@@ -176,17 +178,17 @@ impl State {
         while let Some(place) = self.begun.iter().position(|begun| !begun.is_paused) {
             let begun = &mut self.begun[place];
             match begun.next() {
-                Some(Ok((record, behind))) => {
+                Some(Ok((record, after))) => {
                     if begun.is_end() {
                         self.begun.remove(place);
                     }
-                    self.fetcher.consume(&record.at, behind);
+                    self.fetcher.consume(&record.at, after);
                     return Some(record);
                 }
                 Some(Err(error)) => {
                     let at = begun.batch.at.clone();
-                    let behind = begun.batch.position_behind();
-                    self.cannot_read(&at, error, Some(behind));
+                    let after = begun.batch.position_behind();
+                    self.cannot_read(&at, error, Some(after));
                 }
                 None => {
                     let batch = self.begun.remove(place).batch;
@@ -213,8 +215,8 @@ mod tests {
     use base::{LeaderEpoch, Offset};
     use records::{BatchBuilder, Compression, NewRecord, RecordBatch};
 
-    /// A batch at offset 10 of so many records, of which those of `range` are wanted, the last `gone` having been
-    /// compacted away.
+    /// A batch at offset 10 of so many records, of which those of `range` are wanted, the last
+    /// `gone` having been compacted away.
     fn batch(range: std::ops::Range<i64>, count: i64, gone: i64) -> FetchedBatch {
         let mut builder = BatchBuilder::new(Compression::Lz4)
             .base_offset(Offset(10))
@@ -291,9 +293,9 @@ mod tests {
         ] {
             let mut begun = StartedBatch::new(batch(range, count, gone));
             let seen = std::iter::from_fn(|| begun.next()).map(|next| {
-                let (record, behind) = next.unwrap();
+                let (record, after) = next.unwrap();
                 assert_eq!(
-                    (record.leader_epoch, behind.leader_epoch),
+                    (record.leader_epoch, after.leader_epoch),
                     (Some(4), Some(4))
                 );
                 assert_eq!(record.value.unwrap(), (record.offset - 10).to_string());
@@ -301,7 +303,7 @@ mod tests {
                     (record.key.unwrap(), record.timestamp),
                     (Bytes::from_static(b"k"), 7)
                 );
-                (record.offset, behind.offset)
+                (record.offset, after.offset)
             });
             assert_eq!(seen.collect::<Vec<_>>(), expected);
             assert!(begun.is_end());

@@ -1,8 +1,8 @@
 //! Handles batches that cannot be read.
 //!
-//! Most damage happens during transfer, so the batch is fetched again. If that does not help, each poll returns the
-//! error until the program seeks to another position, as in Java. A program that logs errors and continues must not
-//! lose the records behind the batch without noticing.
+//! Most damage happens during transfer, so the batch is fetched again. If that does not help, each
+//! poll returns the error until the program seeks to another position, as in Java. A program that
+//! logs errors and continues must not lose the records after the batch without noticing.
 use super::position::Position;
 use crate::{Error, TopicPartition};
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ struct BatchPosition {
 struct ReadFailure {
     error: Error,
     /// Where reading can continue, if that is known.
-    behind: Option<Position>,
+    after: Option<Position>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,11 +40,11 @@ impl UnreadableBatches {
         at: &TopicPartition,
         offset: i64,
         error: Error,
-        behind: Option<Position>,
+        after: Option<Position>,
     ) -> Verdict {
         match self.0.get_mut(at) {
             Some(place) if place.offset == offset => {
-                place.failed = Some(ReadFailure { error, behind });
+                place.failed = Some(ReadFailure { error, after });
                 Verdict::Stop
             }
             _ => {
@@ -72,10 +72,10 @@ impl UnreadableBatches {
             .filter_map(|(at, place)| Some((at, &place.failed.as_ref()?.error)))
     }
 
-    /// Returns the positions behind these failures, if they are known.
+    /// Returns the positions after these failures, if they are known.
     pub(super) fn ways_on(&self) -> Vec<(TopicPartition, Position)> {
         let way_on = |(at, place): (&TopicPartition, &BatchPosition)| {
-            Some((at.clone(), place.failed.as_ref()?.behind?))
+            Some((at.clone(), place.failed.as_ref()?.after?))
         };
         self.0.iter().filter_map(way_on).collect()
     }
@@ -98,8 +98,8 @@ mod tests {
             (1, 9, FetchAgain, 1),
             (1, 9, Stop, 2),
         ] {
-            let behind = (partition == 0).then(|| Position::from(offset + 1));
-            let verdict = unreadable.add(&at(partition), offset, Error::Closed, behind);
+            let after = (partition == 0).then(|| Position::from(offset + 1));
+            let verdict = unreadable.add(&at(partition), offset, Error::Closed, after);
             assert_eq!(
                 (verdict, unreadable.errors().count()),
                 (expected, failed),

@@ -26,8 +26,8 @@ pub(super) struct Stamp {
 /// Records of one partition that are sent together.
 #[derive(Debug)]
 pub(super) struct Batch {
-    /// The position among the batches of the partition. Up to [`Batch::entries`] positions from here on belong to this
-    /// batch.
+    /// The position among the batches of the partition. Up to [`Batch::entries`] positions from
+    /// here on belong to this batch.
     pub(super) order: u64,
     entries: u64,
     pub(super) created: Instant,
@@ -112,8 +112,8 @@ impl Batch {
         self.record_count > 1 && self.entries > 1
     }
 
-    /// Divides a batch that was too large for the broker into two halves (KIP-126). They keep their sequence numbers.
-    /// The batch must be [divisible](Batch::is_divisible).
+    /// Divides a batch that was too large for the broker into two halves (KIP-126). They keep their
+    /// sequence numbers. The batch must be [divisible](Batch::is_divisible).
     pub(super) fn split(mut self, codec: Codec) -> [Self; 2] {
         let whole = RecordBatch::parse(self.encode().into_bytes()).expect("the builder wrote it");
         let records = whole.records(usize::MAX).expect("the builder wrote them");
@@ -152,10 +152,10 @@ impl Batch {
         }
 
         if let Some(stamp) = self.stamp {
-            let behind = sequence_after(stamp.base_sequence, parts[0].record_count);
+            let after = sequence_after(stamp.base_sequence, parts[0].record_count);
             parts[0].stamp = Some(stamp);
             parts[1].stamp = Some(Stamp {
-                base_sequence: behind,
+                base_sequence: after,
                 ..stamp
             });
         }
@@ -173,7 +173,8 @@ impl Batch {
         parts
     }
 
-    /// Returns the encoded batch. Only the first call compresses it. Another identity changes only the header.
+    /// Returns the encoded batch. Only the first call compresses it. Another identity changes only
+    /// the header.
     pub(super) fn encode(&mut self) -> RecordBytes {
         if let Contents::Open(_) = self.contents {
             let Contents::Open(builder) = std::mem::replace(&mut self.contents, Contents::Taken)

@@ -7,8 +7,8 @@
 //!                  (never back)  retry → in flight
 //! ```
 //!
-//! The order of a partition's batches never changes. A batch that must be sent again waits until no later batch is in
-//! flight. All later batches wait behind it.
+//! The order of a partition's batches never changes. A batch that must be sent again waits until no
+//! later batch is in flight. All later batches wait behind it.
 use super::{
     batch::{Batch, Identity, PLACES, Stamp},
     delivery::BatchDelivery,
@@ -30,13 +30,13 @@ pub(super) struct PartitionQueue {
     /// Batches in flight, oldest first.
     in_flight: Vec<InFlight>,
     next_order: u64,
-    /// Producer id and epoch used for this partition's sequence numbers. Keeps the previous epoch until its batches
-    /// are done.
+    /// Producer id and epoch used for this partition's sequence numbers. Keeps the previous epoch
+    /// until its batches are done.
     identity: Option<Identity>,
     next_sequence: i32,
-    /// Whether the broker knows this producer, because it has acknowledged a batch. A broker that does not know it
-    /// accepts any sequence number as the first. If the first batch were refused, it could then write the second one
-    /// before it.
+    /// Whether the broker knows this producer, because it has acknowledged a batch. A broker that
+    /// does not know it accepts any sequence number as the first. If the first batch were refused,
+    /// it could then write the second one before it.
     pub(super) is_known_to_broker: bool,
     blocked_until: Option<Instant>,
     /// The batch in flight that has overtaken a refused one.
@@ -57,11 +57,11 @@ pub(super) struct PartitionQueue {
 enum Gap {
     #[default]
     None,
-    /// A batch has expired, but the broker may have it. The batches behind it are sent again with their old sequence
-    /// numbers. The responses show whether the broker has it.
+    /// A batch has expired, but the broker may have it. The batches after it are sent again with
+    /// their old sequence numbers. The responses show whether the broker has it.
     Unresolved,
-    /// The broker does not have the batch with this order. That batch and those behind it need a new epoch. Earlier
-    /// ones may have been written, so they keep their sequence numbers.
+    /// The broker does not have the batch with this order. That batch and those after it need a new
+    /// epoch. Earlier ones may have been written, so they keep their sequence numbers.
     Broken(u64),
 }
 
@@ -138,10 +138,8 @@ impl PartitionQueue {
                 .in_flight
                 .last()
                 .is_some_and(|flying| flying.order > again.order);
-            let may_go = !later_is_out
-                && !is_full
-                && self.overtaking.is_none()
-                && !self.is_behind_gap(again);
+            let may_go =
+                !later_is_out && !is_full && self.overtaking.is_none() && !self.is_after_gap(again);
             return if may_go {
                 SendReadiness::Now
             } else {
@@ -243,7 +241,8 @@ impl PartitionQueue {
         }
     }
 
-    /// Records that the batch with this order will not be written, so that its sequence number is missing.
+    /// Records that the batch with this order will not be written, so that its sequence number is
+    /// missing.
     pub(super) fn broken_at(&mut self, order: u64) {
         self.gap = match self.gap {
             Gap::Broken(known) => Gap::Broken(known.min(order)),
@@ -251,8 +250,8 @@ impl PartitionQueue {
         };
     }
 
-    /// Records that the broker has this batch. If it is the last one with a sequence number, the broker also has all
-    /// expired ones before it.
+    /// Records that the broker has this batch. If it is the last one with a sequence number, the
+    /// broker also has all expired ones before it.
     pub(super) fn acknowledged(&mut self, stamp: Stamp, records: i32) {
         self.is_known_to_broker = true;
         if self.gap == Gap::Unresolved
@@ -262,7 +261,7 @@ impl PartitionQueue {
         }
     }
 
-    fn is_behind_gap(&self, batch: &Batch) -> bool {
+    fn is_after_gap(&self, batch: &Batch) -> bool {
         matches!(self.gap, Gap::Broken(order) if batch.order >= order)
     }
 
@@ -275,9 +274,9 @@ impl PartitionQueue {
         }
     }
 
-    /// Sends a batch again that was refused because an earlier one is missing. If that is still in flight to another
-    /// leader, nothing is sent until it has landed.
-    pub(super) fn again_behind(&mut self, batch: Batch) {
+    /// Sends a batch again that was refused because an earlier one is missing. If that is still in
+    /// flight to another leader, nothing is sent until it has landed.
+    pub(super) fn retry_after_earlier(&mut self, batch: Batch) {
         let older = self
             .in_flight
             .iter()
@@ -298,11 +297,11 @@ impl PartitionQueue {
             && self
                 .retry
                 .front()
-                .is_none_or(|again| self.is_behind_gap(again))
+                .is_none_or(|again| self.is_after_gap(again))
     }
 
-    /// Changes to the producer's identity as soon as the batches of the old one are done. Batches that must be sent
-    /// again then get new sequence numbers, from zero.
+    /// Changes to the producer's identity as soon as the batches of the old one are done. Batches
+    /// that must be sent again then get new sequence numbers, from zero.
     pub(super) fn follow(&mut self, identity: Identity) {
         if self.identity == Some(identity) || !self.is_quiet() {
             return;
@@ -318,7 +317,8 @@ impl PartitionQueue {
         self.retry = retry;
     }
 
-    /// Removes and returns the batches that are not in flight and were created at `deadline` or before.
+    /// Removes and returns the batches that are not in flight and were created at `deadline` or
+    /// before.
     pub(super) fn take_expired(&mut self, deadline: Instant) -> Vec<Batch> {
         let mut expired = Vec::new();
         for waiting in [&mut self.retry, &mut self.closed] {
@@ -342,8 +342,8 @@ impl PartitionQueue {
         expired
     }
 
-    /// Fails the batches that are in flight and were created at `deadline` or before. They keep their place, sequence
-    /// number and memory until the response arrives.
+    /// Fails the batches that are in flight and were created at `deadline` or before. They keep
+    /// their place, sequence number and memory until the response arrives.
     pub(super) fn give_up_in_flight(&mut self, deadline: Instant) -> Vec<Arc<BatchDelivery>> {
         let late = self
             .in_flight
@@ -367,15 +367,16 @@ impl PartitionQueue {
         waiting.into_iter().chain(flying).min()
     }
 
-    /// Records that a batch has expired. The broker may have it, so its sequence number must not be used again.
+    /// Records that a batch has expired. The broker may have it, so its sequence number must not be
+    /// used again.
     pub(super) fn record_expired(&mut self, batch: &Batch) {
         if self.gap == Gap::None && batch.stamp.is_some() {
             self.gap = Gap::Unresolved;
         }
     }
 
-    /// Removes and returns the batches that need not be sent if the transaction is aborted: those without a sequence
-    /// number, and, after a gap, all that cannot be delivered.
+    /// Removes and returns the batches that need not be sent if the transaction is aborted: those
+    /// without a sequence number, and, after a gap, all that cannot be delivered.
     pub(super) fn take_abandoned(&mut self) -> Vec<Batch> {
         let lost = if self.gap == Gap::None {
             0

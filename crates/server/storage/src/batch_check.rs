@@ -9,8 +9,8 @@ use records::MAGIC;
 pub(crate) enum Damage {
     /// The batch at this position does not match its CRC, or is none by its magic.
     Crc(u32),
-    /// Offsets go back, an epoch lies between two others that are equal, or a length leads astray: none of these lies under a
-    /// CRC, and it may be any of the batches before.
+    /// Offsets go back, an epoch lies between two others that are equal, or a length leads astray:
+    /// none of these lies under a CRC, and it may be any of the batches before.
     Order,
     /// The file ends before they do.
     Cut,
@@ -33,7 +33,7 @@ pub(crate) struct BatchCheck {
     /// Up to where everything was seen; what comes again from before is passed over.
     seen: u32,
     head: [u8; HEAD],
-    /// What is left of the batch behind the head, once that is whole.
+    /// What is left of the batch after the head, once that is whole.
     left: Option<usize>,
     digest: Digest,
     /// The offset after the last batch.
@@ -175,7 +175,8 @@ mod tests {
         })
     }
 
-    /// Takes `bytes`, which lie at 1000, in pieces of `step`, and the last `again` of each piece twice.
+    /// Takes `bytes`, which lie at 1000, in pieces of `step`, and the last `again` of each piece
+    /// twice.
     fn check(bytes: &[u8], step: usize, again: usize) -> Result<(), Damage> {
         let mut check = BatchCheck::from(1000, Offset(5));
         let mut at = 0;

@@ -1,14 +1,17 @@
 //! Decides what it means that a file of a partition cannot be read: a torn tail, a hole, or damage.
 //!
-//! The last stop tells. After an orderly one everything was on the disk, and so was everything below the recovery point
-//! before a crash: what cannot be read there could be read once. Beyond that, a killed process leaves half a write at the
-//! end and nothing else. A loss of power can also leave a hole with whole batches behind it.
+//! The last stop tells. After an orderly one everything was on the disk, and so was everything
+//! below the recovery point before a crash: what cannot be read there could be read once. Beyond
+//! that, a killed process leaves half a write at the end and nothing else. A loss of power can also
+//! leave a hole with whole batches after it.
 //!
-//! With durability `flush`, nearly all that lies beyond the recovery point was flushed and acknowledged, too. There a hole is
-//! told from damage by its bytes: a file system gives zeros for the sectors that it has not written.
+//! With durability `flush`, nearly all that lies beyond the recovery point was flushed and
+//! acknowledged, too. There a hole is told from damage by its bytes: a file system gives zeros for
+//! the sectors that it has not written.
 //!
-//! Only a torn tail and what lies behind a hole leave the log. What is damaged stays where it is, and so does everything
-//! around it. When the recovery point is wrong, more counts as damage than is, and nothing is removed for it.
+//! Only a torn tail and what lies after a hole leave the log. What is damaged stays where it is,
+//! and so does everything around it. When the recovery point is wrong, more counts as damage than
+//! is, and nothing is removed for it.
 use base::Offset;
 
 /// How the log was left.
@@ -52,7 +55,8 @@ pub(crate) fn can_be_torn_by_kill(size: u32) -> bool {
     size.is_multiple_of(PAGE)
 }
 
-/// Whether the bytes of a batch at this position have a sector of zeros, or begin with zeros up to the end of a sector.
+/// Whether the bytes of a batch at this position have a sector of zeros, or begin with zeros up to
+/// the end of a sector.
 pub(crate) fn has_unwritten_sector(position: u32, bytes: &[u8]) -> bool {
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
     let (first, rest) = bytes.split_at(bytes.len().min(SECTOR - position as usize % SECTOR));
@@ -70,7 +74,8 @@ pub(crate) enum Cause {
 }
 
 impl LastStop {
-    /// Why something is unreadable that belongs to the records from `offset` on, with or without readable ones behind it.
+    /// Why something is unreadable that belongs to the records from `offset` on, with or without
+    /// readable ones after it.
     pub(crate) fn cause(&self, offset: Offset, is_followed: bool) -> Cause {
         match (self.was_flushed(offset), is_followed) {
             (true, _) => Cause::Damage,
@@ -79,7 +84,8 @@ impl LastStop {
         }
     }
 
-    /// Whether a place beyond the recovery point was whole once, because the last stop cannot have left it like this.
+    /// Whether a place beyond the recovery point was whole once, because the last stop cannot have
+    /// left it like this.
     pub(crate) fn is_damage(&self, place: Unreadable) -> bool {
         let was_batch = !place.is_unfinished && (place.is_followed || place.has_header);
         match self.killed {

@@ -1,7 +1,8 @@
-//! Where each epoch of leadership starts in a log: what decides how far a replica must truncate (KIP-101, KIP-279).
+//! Where each epoch of leadership starts in a log: what decides how far a replica must truncate
+//! (KIP-101, KIP-279).
 //!
-//! Epochs and their start offsets both strictly grow. Kept in `leader-epoch-checkpoint`; what lies beyond the recovery
-//! point can be had from the batches again.
+//! Epochs and their start offsets both strictly grow. Kept in `leader-epoch-checkpoint`; what lies
+//! beyond the recovery point can be had from the batches again.
 use crate::{EpochEndOffset, checkpoint};
 use base::{LeaderEpoch, Offset};
 
@@ -32,7 +33,8 @@ impl LeaderEpochs {
         &self.entries
     }
 
-    /// Lets an epoch start at an offset. Entries that contradict it go. Returns whether anything changed.
+    /// Lets an epoch start at an offset. Entries that contradict it go. Returns whether anything
+    /// changed.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         let epoch = epoch.0;
         let start = start.0;
@@ -58,8 +60,8 @@ impl LeaderEpochs {
         true
     }
 
-    /// Takes note of the epoch of a batch, in the order of the log. An epoch greater than a later one was none.
-    /// Returns whether anything changed.
+    /// Takes note of the epoch of a batch, in the order of the log. An epoch greater than a later
+    /// one was none. Returns whether anything changed.
     pub(crate) fn observe(&mut self, epoch: LeaderEpoch, offset: Offset) -> bool {
         if epoch < LeaderEpoch(0) {
             return false;
@@ -218,7 +220,7 @@ mod tests {
             (&[(4, 25)][..], &[(1, 0), (3, 10), (4, 20)][..]),
             (&[(3, 15), (4, 22)], &[(1, 0), (3, 10), (4, 22)]),
             (&[(5, 20)], &[(1, 0), (3, 10), (5, 20)]),
-            // No batch has an epoch greater than those behind it.
+            // No batch has an epoch greater than those after it.
             (&[(4, 21), (1_000_004, 22), (4, 23)], &known),
             (&[(-1, 5)], &known),
         ] {

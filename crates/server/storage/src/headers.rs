@@ -1,8 +1,9 @@
 //! Goes from batch to batch through a segment, past the places that are known to be damaged.
 //!
-//! Only headers are looked at, unless asked for more, so a batch that is returned may still not match its CRC. The base
-//! offset and the leader epoch lie outside the CRC; they are held to the neighbours, as neither goes back. One who has the log
-//! for himself [writes](HeaderScan::next_sound) what is right, if they tell it. The magic can only be one.
+//! Only headers are looked at, unless asked for more, so a batch that is returned may still not
+//! match its CRC. The base offset and the leader epoch lie outside the CRC; they are held to the
+//! neighbours, as neither goes back. One who has the log for himself
+//! [writes](HeaderScan::next_sound) what is right, if they tell it. The magic can only be one.
 use crate::{
     Error,
     damaged_places::{is_valid, whole_batch},
@@ -18,7 +19,8 @@ use records::{BatchHeader, HEADER_LEN, MAGIC};
 
 /// Holds a few hundred headers of small batches, and is no waste where batches are large.
 const CHUNK: u32 = 16 << 10;
-/// For one who needs all of every batch. What was read is still in the processor's cache when it is looked at.
+/// For one who needs all of every batch. What was read is still in the processor's cache when it is
+/// looked at.
 const LARGE_CHUNK: u32 = 256 << 10;
 
 /// What a search does if the offset that it looks for lies in a place that is known to be damaged.
@@ -26,7 +28,7 @@ const LARGE_CHUNK: u32 = 256 << 10;
 pub(crate) enum IfDamaged {
     /// It fails.
     Report,
-    /// It finds the next batch behind that place.
+    /// It finds the next batch after that place.
     Skip,
 }
 
@@ -74,7 +76,7 @@ struct Previous {
     before: Before,
 }
 
-/// What is known of the batch behind one.
+/// What is known of the batch after one.
 #[derive(Clone, Copy, Debug, Default)]
 struct NextBatch {
     offset: Option<Offset>,
@@ -120,7 +122,8 @@ impl<'a> HeaderScan<'a> {
         }
     }
 
-    /// Takes a batch for damaged that ends beyond `limit`, where the next segment or nothing starts.
+    /// Takes a batch for damaged that ends beyond `limit`, where the next segment or nothing
+    /// starts.
     pub(crate) fn up_to(self, limit: Offset) -> Self {
         Self {
             limit,
@@ -129,7 +132,8 @@ impl<'a> HeaderScan<'a> {
         }
     }
 
-    /// For one who knows more of the offsets than the segment tells: the first one, and the one after the last.
+    /// For one who knows more of the offsets than the segment tells: the first one, and the one
+    /// after the last.
     pub(crate) fn between(self, first: Option<Offset>, last_end: Offset) -> Self {
         let next_offset = first.or(self.before.next_offset);
         Self {
@@ -158,7 +162,8 @@ impl<'a> HeaderScan<'a> {
         self.damaged
     }
 
-    /// The next batch's position and header; `None` at the end. Damage that is not known yet is an error.
+    /// The next batch's position and header; `None` at the end. Damage that is not known yet is an
+    /// error.
     pub(crate) fn next(
         &mut self,
         files: &Files,
@@ -226,8 +231,9 @@ impl<'a> HeaderScan<'a> {
         Ok(None)
     }
 
-    /// Like [`next`](Self::next), and takes note of damage itself: for one whom no truncation can disturb. A batch gets
-    /// back what no checksum covers, if nothing else is wrong with it and its neighbours tell.
+    /// Like [`next`](Self::next), and takes note of damage itself: for one whom no truncation can
+    /// disturb. A batch gets back what no checksum covers, if nothing else is wrong with it and its
+    /// neighbours tell.
     pub(crate) fn next_sound(
         &mut self,
         files: &Files,
@@ -301,7 +307,8 @@ impl<'a> HeaderScan<'a> {
         corrupt(files, base, position, why)
     }
 
-    /// Whether the offset or the epoch of a batch is in doubt, as its neighbours say something else.
+    /// Whether the offset or the epoch of a batch is in doubt, as its neighbours say something
+    /// else.
     fn doubt(
         &mut self,
         files: &Files,
@@ -337,15 +344,15 @@ impl<'a> HeaderScan<'a> {
         position: u32,
         header: &BatchHeader,
     ) -> Result<NextBatch, Error> {
-        let behind = position + header.size_in_file();
-        if behind >= self.end {
+        let after = position + header.size_in_file();
+        if after >= self.end {
             return Ok(NextBatch {
                 offset: Some(self.last_end),
                 epoch: None,
             });
         }
 
-        if files.damaged.end_of(base, behind).is_some() {
+        if files.damaged.end_of(base, after).is_some() {
             return Ok(NextBatch::default());
         }
 
@@ -353,7 +360,7 @@ impl<'a> HeaderScan<'a> {
         let (from, skipped) = if self.verify_crc {
             (position, header.size_in_bytes())
         } else {
-            (behind, 0)
+            (after, 0)
         };
         let bytes = self.bytes(files, base, from, skipped + HEADER_LEN)?;
         let following = bytes
@@ -367,7 +374,8 @@ impl<'a> HeaderScan<'a> {
         )
     }
 
-    /// Writes what no checksum covers of the batch at which the scan has stopped, if nothing else is wrong. Returns whether it did.
+    /// Writes what no checksum covers of the batch at which the scan has stopped, if nothing else
+    /// is wrong. Returns whether it did.
     fn correct(&mut self, files: &Files, base: Offset) -> Result<bool, Error> {
         let batch = whole_batch(self.file, self.position, self.end);
         let batch = batch.map_err(|error| files.failed(base, FileKind::Log, &error))?;
@@ -393,7 +401,8 @@ impl<'a> HeaderScan<'a> {
         let offset = self.before.next_offset.and_then(|next| {
             let before = next.max(base);
             let batch = NumberedBatch::new(self.position, &header);
-            // Only where there is no gap: what lies here was flushed, and another replica may know it exactly.
+            // Only where there is no gap: what lies here was flushed, and another replica may know
+            // it exactly.
             match judge(Contradiction {
                 before,
                 previous: None,

@@ -1,9 +1,9 @@
 //! Partition logs in Kafka's own files, and the directories that they lie in.
 //!
-//! The model: a [`LogManager`] owns log directories and the [`Log`]s in them, one per partition. A log is a row of
-//! segments of which the last is appended to; beside it stand an index by offset and one by time, the epochs of its
-//! leaders, and what is known about its producers. The API is synchronous and its types are shared by threads; it knows
-//! no async runtime.
+//! The model: a [`LogManager`] owns log directories and the [`Log`]s in them, one per partition. A
+//! log is a row of segments of which the last is appended to; beside it stand an index by offset
+//! and one by time, the epochs of its leaders, and what is known about its producers. The API is
+//! synchronous and its types are shared by threads; it knows no async runtime.
 //!
 //! ```text
 //! TOPIC-PARTITION/  00000000000000000000.log  .index  .timeindex  .txnindex  .snapshot
@@ -15,22 +15,27 @@
 //! ```
 //!
 //! Invariants:
-//! - A batch's bytes are never copied on their way in or out, unless it is small; never changed, but for the offset,
-//!   leader epoch and, if the topic wants it, time in its header.
-//! - What was acknowledged as durable survives a loss of power; what was only appended survives the process.
-//! - No offset is given out twice. Damage costs the records that it hit, and nothing before or behind them.
+//! - A batch's bytes are never copied on their way in or out, unless it is small; never changed,
+//!   but for the offset, leader epoch and, if the topic wants it, time in its header.
+//! - What was acknowledged as durable survives a loss of power; what was only appended survives the
+//!   process.
+//! - No offset is given out twice. Damage costs the records that it hit, and nothing before or
+//!   after them.
 //! - Bytes that no longer match their CRC are not served. An index is a hint that the log confirms.
-//! - A lost or changed file is noticed. Derived files are made anew, and lost records are a [`Gap`] that a replica can fill.
-//! - After a failed flush or write the directory is offline. A shortage, of disk space, file descriptors or threads, only
-//!   refuses the request at hand or makes it slower. See [`Error`].
-//! - No two logs share a folder. Where the file system ignores case, a name that is taken gets a `+` before it.
+//! - A lost or changed file is noticed. Derived files are made anew, and lost records are a [`Gap`]
+//!   that a replica can fill.
+//! - After a failed flush or write the directory is offline. A shortage, of disk space, file
+//!   descriptors or threads, only refuses the request at hand or makes it slower. See [`Error`].
+//! - No two logs share a folder. Where the file system ignores case, a name that is taken gets a
+//!   `+` before it.
 //! - An idle partition holds no open file and no buffer.
 //!
-//! Not here: what a topic accepts from a producer (`records::validate`), who may append (`broker`), replication
-//! decisions (`replication`), when the [`cleaner`] runs (`broker`), and the remote tier (`tier`).
+//! Not here: what a topic accepts from a producer (`records::validate`), who may append (`broker`),
+//! replication decisions (`replication`), when the [`cleaner`] runs (`broker`), and the remote tier
+//! (`tier`).
 //!
-//! Sources: KIP-33 (time index), KIP-98 (producers, transactions), KIP-101 and KIP-279 (leader epochs), KIP-113 (moves), KIP-516 (topic
-//! ids), KIP-858 (directories), KIP-966 (clean shutdown).
+//! Sources: KIP-33 (time index), KIP-98 (producers, transactions), KIP-101 and KIP-279 (leader
+//! epochs), KIP-113 (moves), KIP-516 (topic ids), KIP-858 (directories), KIP-966 (clean shutdown).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 mod api;

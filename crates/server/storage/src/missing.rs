@@ -1,7 +1,8 @@
 //! Offsets that were given out, and whose records are lost.
 //!
-//! They are kept in the file `missing-offsets` of the log's folder: the log goes on behind them, and after the next start its
-//! segments look as if compaction had left the gap. Kafka does not know the file, and ignores it.
+//! They are kept in the file `missing-offsets` of the log's folder: the log goes on after them, and
+//! after the next start its segments look as if compaction had left the gap. Kafka does not know
+//! the file, and ignores it.
 use crate::{Error, fs, names, segment::Files};
 use base::Offset;
 use parking_lot::Mutex;

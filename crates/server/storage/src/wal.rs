@@ -1,21 +1,26 @@
 //! The write-ahead log of a directory: one sync makes small appends to many logs durable.
 //!
-//! An append goes to its segment file as ever. When somebody waits for the disk, the new bytes of all such logs are copied to one file,
-//! and only that is synced. Later the write-ahead log is *drained*: the segments are synced, and its files are removed. A start after a
-//! loss of power [writes the copies back](replay) before any log is opened, so recovery finds what a sync of each segment would have left.
+//! An append goes to its segment file as ever. When somebody waits for the disk, the new bytes of
+//! all such logs are copied to one file, and only that is synced. Later the write-ahead log is
+//! *drained*: the segments are synced, and its files are removed. A start after a loss of power
+//! [writes the copies back](replay) before any log is opened, so recovery finds what a sync of each
+//! segment would have left.
 //!
 //! Invariants:
-//! - Every entry in a file that exists is a true copy of bytes of a segment, unless retention has removed that segment. Whoever truncates,
-//!   replaces, moves or deletes a segment calls [`WriteAheadLog::release`] first. So no entry cancels another, and a replay can be
-//!   repeated, interrupted, or skip a damaged entry.
+//! - Every entry in a file that exists is a true copy of bytes of a segment, unless retention has
+//!   removed that segment. Whoever truncates, replaces, moves or deletes a segment calls
+//!   [`WriteAheadLog::release`] first. So no entry cancels another, and a replay can be repeated,
+//!   interrupted, or skip a damaged entry.
 //! - The segment's name, and all its bytes before an entry, are durable or in earlier entries.
-//! - A drain does not miss a write that has failed in the background. The system is sure to report that only to a descriptor that was open
-//!   at the time. So a segment gets one of its own with its first entry. If that had to be closed, the drain writes the copies again.
-//! - Nothing depends on it. Where it is short of room or file descriptors, logs sync their own segments.
+//! - A drain does not miss a write that has failed in the background. The system is sure to report
+//!   that only to a descriptor that was open at the time. So a segment gets one of its own with its
+//!   first entry. If that had to be closed, the drain writes the copies again.
+//! - Nothing depends on it. Where it is short of room or file descriptors, logs sync their own
+//!   segments.
 //! - An orderly stop leaves no file of it.
 //!
-//! Locks are taken in this order: those of a log, `draining`, `writer`, `contents`. Under them, only a log whose flush lock is held is asked
-//! for a file.
+//! Locks are taken in this order: those of a log, `draining`, `writer`, `contents`. Under them,
+//! only a log whose flush lock is held is asked for a file.
 mod entry;
 mod replay;
 
@@ -52,10 +57,11 @@ pub(crate) const ALL_SEGMENTS: RangeInclusive<Offset> = Offset(i64::MIN)..=Offse
 
 /// The last room of a disk is left to the logs.
 const MIN_FREE_BYTES: u64 = 128 << 20;
-/// By then the system has written the segments by itself, so syncing them costs little. Idle files are closed a little later.
+/// By then the system has written the segments by itself, so syncing them costs little. Idle files
+/// are closed a little later.
 const MAX_AGE_MS: i64 = 55_000;
-/// A file is filled with zeros ahead of its entries, by as much as it has within these bounds. A sync of bytes that were overwritten does not
-/// wait for the file system's journal.
+/// A file is filled with zeros ahead of its entries, by as much as it has within these bounds. A
+/// sync of bytes that were overwritten does not wait for the file system's journal.
 const ZEROS_AHEAD: RangeInclusive<u64> = 4 << 10..=256 << 10;
 /// A round of this size gains less by zeros than it costs to write them.
 const LARGE_ROUND_BYTES: usize = 64 << 10;
@@ -94,7 +100,7 @@ struct OpenFile {
     file: Arc<dyn LogFile>,
     /// Where the entries end.
     end: u64,
-    /// Where the zeros behind them end.
+    /// Where the zeros after them end.
     length: u64,
     /// The bytes from the last sector boundary up to `end`. The next write repeats them.
     last_sector: Vec<u8>,
@@ -114,7 +120,8 @@ struct Contents {
 #[derive(Clone, Debug)]
 struct CopiedSegment {
     path: PathBuf,
-    /// Open since the first of them. It is one of the open files, so it is closed when descriptors are short.
+    /// Open since the first of them. It is one of the open files, so it is closed when descriptors
+    /// are short.
     file: Option<Weak<dyn LogFile>>,
 }
 
@@ -168,7 +175,8 @@ impl WriteAheadLog {
         self.is_paused.store(true, Relaxed);
     }
 
-    /// Makes entries durable, with one write and one sync. Each comes with the files of its log, whose flush lock the caller holds.
+    /// Makes entries durable, with one write and one sync. Each comes with the files of its log,
+    /// whose flush lock the caller holds.
     ///
     /// [`Error::NoSpace`] also means that the disk is nearly full, or that a drain is overdue.
     pub(crate) fn append(
@@ -234,7 +242,8 @@ impl WriteAheadLog {
         })
     }
 
-    /// Sees to it that no entry of these segments is left, also after a loss of power. The caller holds the log's flush lock.
+    /// Sees to it that no entry of these segments is left, also after a loss of power. The caller
+    /// holds the log's flush lock.
     pub(crate) fn release(
         &self,
         directory: &Directory,
@@ -264,13 +273,15 @@ impl WriteAheadLog {
         }
     }
 
-    /// Syncs the segments that have entries, and removes the files. New entries go to a new file meanwhile.
+    /// Syncs the segments that have entries, and removes the files. New entries go to a new file
+    /// meanwhile.
     pub(crate) fn drain(&self, directory: &Directory) -> Result<(), Error> {
         let _draining = self.draining.lock();
         self.sync_and_remove(directory)
     }
 
-    /// Writes the copies of segments again whose descriptors were closed. To be called before logs are closed for a [`discard`](Self::discard).
+    /// Writes the copies of segments again whose descriptors were closed. To be called before logs
+    /// are closed for a [`discard`](Self::discard).
     pub(crate) fn prepare_discard(&self, directory: &Directory) {
         let _draining = self.draining.lock();
         let (files, closed) = {
@@ -310,7 +321,8 @@ impl WriteAheadLog {
         directory.check()?;
         self.sync_segments(directory, segments, &files)?;
 
-        // The system reports a failed write of a segment only once, and somebody else may have been told.
+        // The system reports a failed write of a segment only once, and somebody else may have been
+        // told.
         directory.check()?;
         for name in &files {
             let path = name.path_in(&directory.path);
@@ -400,7 +412,8 @@ fn segment_path(directory: &Directory, folder: &str, base: Offset) -> PathBuf {
 }
 
 impl OpenFile {
-    /// Writes whole sectors past the page cache, which would send at least a page to the disk for each round.
+    /// Writes whole sectors past the page cache, which would send at least a page to the disk for
+    /// each round.
     fn append(&mut self, directory: &Directory, entries: &[(&Files, Entry)]) -> Result<(), Error> {
         let start = self.end - self.last_sector.len() as u64;
         let entry_bytes: usize = entries.iter().map(|(_, entry)| entry.encoded_len()).sum();

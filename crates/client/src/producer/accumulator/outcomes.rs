@@ -17,7 +17,7 @@ pub(super) enum Verdict {
         pause: bool,
     },
     /// Send it again after an earlier one, which is missing.
-    Behind,
+    AfterEarlier,
     /// Send it again in a new epoch.
     NewEpoch,
     /// Divide it, and send the parts.
@@ -26,8 +26,8 @@ pub(super) enum Verdict {
 }
 
 impl Accumulator {
-    /// Records why nothing can be sent to this broker, or to any broker with `None`. Batches that expire report this
-    /// error.
+    /// Records why nothing can be sent to this broker, or to any broker with `None`. Batches that
+    /// expire report this error.
     pub(in crate::producer) fn note_error(&mut self, node: Option<NodeId>, error: &Error) {
         for &(topic, partition) in &self.busy {
             let queues = &mut self.topics[topic];
@@ -49,8 +49,8 @@ impl Accumulator {
         }
     }
 
-    /// Takes back a batch that was sent to `node`. Returns whether `node` is probably not the leader and no other
-    /// leader is known.
+    /// Takes back a batch that was sent to `node`. Returns whether `node` is probably not the
+    /// leader and no other leader is known.
     pub(in crate::producer) fn batch_ended(
         &mut self,
         now: Instant,
@@ -75,7 +75,8 @@ impl Accumulator {
             Err(_) if is_failed => Verdict::Failed,
             Err(error) => match judge(error, batch.stamp.is_some(), queue.is_oldest(batch.order)) {
                 Verdict::Split if !batch.is_divisible() => Verdict::Failed,
-                // Only the coordinator gives a transactional producer a new epoch, after its transaction has ended.
+                // Only the coordinator gives a transactional producer a new epoch, after its
+                // transaction has ended.
                 Verdict::NewEpoch if transactional => Verdict::Failed,
                 // An expired batch is not sent again.
                 Verdict::NewEpoch | Verdict::Split if is_given_up => Verdict::Failed,
@@ -98,7 +99,7 @@ impl Accumulator {
                 };
                 self.end(batch, Ok(outcome.unwrap_or(unknown)));
             }
-            Verdict::Again { .. } | Verdict::Behind if was_last_attempt || is_given_up => {
+            Verdict::Again { .. } | Verdict::AfterEarlier if was_last_attempt || is_given_up => {
                 queue.record_expired(&batch);
                 self.give_up(batch, outcome);
             }
@@ -107,9 +108,9 @@ impl Accumulator {
                 self.stats.repeated_records += count_of(&batch);
                 self.queue_of(&batch).again(batch, until);
             }
-            Verdict::Behind => {
+            Verdict::AfterEarlier => {
                 self.stats.repeated_records += count_of(&batch);
-                self.queue_of(&batch).again_behind(batch);
+                self.queue_of(&batch).retry_after_earlier(batch);
             }
             Verdict::NewEpoch => {
                 self.stats.repeated_records += count_of(&batch);
@@ -255,14 +256,16 @@ fn count_of(batch: &Batch) -> u64 {
     u64::try_from(batch.record_count()).unwrap_or(0)
 }
 
-/// Decides what to do after an error. `numbered` says whether batches have sequence numbers, and `oldest` whether no
-/// earlier batch of the partition is without an outcome.
+/// Decides what to do after an error. `numbered` says whether batches have sequence numbers, and
+/// `oldest` whether no earlier batch of the partition is without an outcome.
 pub(super) fn judge(error: &Error, numbered: bool, oldest: bool) -> Verdict {
     match error.code() {
         Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) if numbered => Verdict::Delivered,
-        // An earlier batch is missing and will be sent again first. If there is no earlier one, the broker has lost
-        // one.
-        Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if numbered && !oldest => Verdict::Behind,
+        // An earlier batch is missing and will be sent again first. If there is no earlier one, the
+        // broker has lost one.
+        Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if numbered && !oldest => {
+            Verdict::AfterEarlier
+        }
         Some(
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
             | ErrorCode::UNKNOWN_PRODUCER_ID

@@ -1,7 +1,7 @@
 //! Reads the transaction indexes, and makes them anew from the markers.
 //!
-//! A wrong index shows aborted records, and lets the cleaner remove committed ones. So every read is checked against the index's
-//! [digest](IndexDigest).
+//! A wrong index shows aborted records, and lets the cleaner remove committed ones. So every read
+//! is checked against the index's [digest](IndexDigest).
 use super::{Log, View, Writer, cleaning::Replacement, read::Segment};
 use crate::{
     AbortedTransaction, Error,
@@ -56,7 +56,7 @@ impl Log {
         })
     }
 
-    /// Returns the indexes that may have a marker at or behind an offset.
+    /// Returns the indexes that may have a marker at or after an offset.
     fn txn_indexes_from(&self, from: Offset) -> Vec<(Offset, IndexDigest)> {
         let view = self.view.read();
         let used =
@@ -68,8 +68,9 @@ impl Log {
             .collect()
     }
 
-    /// Reads the end of an index, with at least all entries whose marker is at or behind `from`. Most readers are near the end of
-    /// the log, so their cost does not grow with the number of aborts in the segment.
+    /// Reads the end of an index, with at least all entries whose marker is at or after `from`.
+    /// Most readers are near the end of the log, so their cost does not grow with the number of
+    /// aborts in the segment.
     fn read_txn_index(
         &self,
         base: Offset,
@@ -142,7 +143,8 @@ impl Log {
         );
     }
 
-    /// Makes the file anew that a reader has failed on, if it is a transaction index. Returns whether it is one.
+    /// Makes the file anew that a reader has failed on, if it is a transaction index. Returns
+    /// whether it is one.
     ///
     /// Not to be called with the writer's lock held.
     pub(super) fn correct_txn_index(&self, path: &Path) -> Result<bool, Error> {
@@ -166,8 +168,8 @@ impl Log {
             .map(drop)
     }
 
-    /// Compares an [adopted](Trust::Adopted) index with the markers of its segment, and corrects it. Returns the bytes that were
-    /// read for that. Appends go on meanwhile.
+    /// Compares an [adopted](Trust::Adopted) index with the markers of its segment, and corrects
+    /// it. Returns the bytes that were read for that. Appends go on meanwhile.
     pub(crate) fn prove_txn_index(&self, base: Offset) -> Result<u64, Error> {
         let is_planted = planted::StorageBug::TransactionIndexTrusted.is_planted();
         if self.view.read().txn_index(base).trust != Trust::Adopted || self.has_gap() || is_planted
@@ -239,8 +241,8 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the aborted transactions whose markers lie in a segment. `state` has the producers at some offset before it, and
-    /// afterwards at its end.
+    /// Returns the aborted transactions whose markers lie in a segment. `state` has the producers
+    /// at some offset before it, and afterwards at its end.
     fn derive_aborted(
         &self,
         wanted: &Segment,
@@ -274,8 +276,9 @@ impl Log {
         Ok(aborted)
     }
 
-    /// Returns entries for the open transactions whose markers may be lost with the end of a segment. Nothing tells how they
-    /// ended, so they count as aborted until a repair brings the markers back.
+    /// Returns entries for the open transactions whose markers may be lost with the end of a
+    /// segment. Nothing tells how they ended, so they count as aborted until a repair brings the
+    /// markers back.
     fn ended_in_gap(
         &self,
         writer: &Writer,

@@ -1,7 +1,7 @@
 //! Finds segments that are gone or cut, and enters their offsets as [missing](crate::missing).
 //!
-//! An empty file takes the place of a lost segment. So the log keeps its start, which other replicas would follow, and a
-//! [repair](super::repair) has a segment to fill.
+//! An empty file takes the place of a lost segment. So the log keeps its start, which other
+//! replicas would follow, and a [repair](super::repair) has a segment to fill.
 use super::{
     Log, Writer,
     cleaning::Replacement,
@@ -22,7 +22,8 @@ use std::{
     sync::{Arc, atomic::Ordering::Release},
 };
 
-/// The check of the segments of a log that opens. It reads nothing while the folder is as the manifest says.
+/// The check of the segments of a log that opens. It reads nothing while the folder is as the
+/// manifest says.
 pub(super) struct SegmentCheck<'a> {
     pub(super) files: &'a Files,
     pub(super) partition: &'a TopicPartition,
@@ -43,7 +44,8 @@ pub(super) enum Suspect {
 }
 
 impl SegmentCheck<'_> {
-    /// Adds an empty segment for each lost one. Returns the segments that must be looked at after recovery.
+    /// Adds an empty segment for each lost one. Returns the segments that must be looked at after
+    /// recovery.
     pub(super) fn restore(
         &self,
         segments: &mut Vec<SegmentFiles>,
@@ -70,7 +72,7 @@ impl SegmentCheck<'_> {
         segments: &mut Vec<SegmentFiles>,
     ) -> Result<Vec<Suspect>, Error> {
         let mut suspects = Vec::new();
-        // A segment of another size may have the records of those behind it.
+        // A segment of another size may have the records of those after it.
         let mut may_be_merged = false;
         for (i, expected) in manifest.segments.iter().enumerate() {
             let base = expected.base;
@@ -204,8 +206,8 @@ fn note_loss(files: &Files, segment: &Closed, from: Offset) {
 }
 
 impl Log {
-    /// Does without a file of a segment that somebody has removed while the log is open. Returns whether another look
-    /// finds more.
+    /// Does without a file of a segment that somebody has removed while the log is open. Returns
+    /// whether another look finds more.
     ///
     /// Not to be called with the writer's lock held.
     pub(super) fn replace_lost_file(&self, path: &Path) -> Result<bool, Error> {

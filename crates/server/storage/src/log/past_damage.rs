@@ -1,4 +1,4 @@
-//! Reading on behind damage, for one who needs all that is left of a log.
+//! Reading on after damage, for one who needs all that is left of a log.
 use super::Log;
 use crate::{Error, FetchedRecords, Read, headers::IfDamaged};
 use base::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
@@ -19,8 +19,9 @@ impl Log {
         })
     }
 
-    /// Returns a batch without records that covers the offsets from `read.from` on, if the log has no sound batch from there to the
-    /// upper bound. The last records of a log can be lost, and a reader that gets nothing for them never reaches the end.
+    /// Returns a batch without records that covers the offsets from `read.from` on, if the log has
+    /// no sound batch from there to the upper bound. The last records of a log can be lost, and a
+    /// reader that gets nothing for them never reaches the end.
     ///
     /// The batch lies within one leader epoch, so it may take several to get there.
     pub fn cover_gap(&self, read: Read) -> Result<Option<FetchedRecords>, Error> {

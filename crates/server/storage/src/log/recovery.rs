@@ -1,18 +1,21 @@
 //! Makes a log of the segments that are found when it opens.
 //!
-//! Segments wholly below the recovery point are taken as they are: not a byte of them is read. From there on, every batch is
-//! checked. In the segment in which the recovery point lies the check begins at the last index entry before it, because the
-//! index on the disk reaches no further than what was durable. After an orderly stop the recovery point is the end.
+//! Segments wholly below the recovery point are taken as they are: not a byte of them is read. From
+//! there on, every batch is checked. In the segment in which the recovery point lies the check
+//! begins at the last index entry before it, because the index on the disk reaches no further than
+//! what was durable. After an orderly stop the recovery point is the end.
 //!
 //! What cannot be read is judged by [`damage`](crate::damage):
-//! - A torn tail is cut off, and so is what lies behind a hole, of which a copy is set aside.
+//! - A torn tail is cut off, and so is what lies after a hole, of which a copy is set aside.
 //! - Damage stays in its segment, which gets no more records. Readers meet it.
 //! - Where only the offset of a batch has changed, its neighbours tell what it [was](offsets).
 //!
-//! The log never ends before an offset that may have been given out. Where the batches say less than other files, the next
-//! segment starts at the offset that those prove. So there may be gaps between segments; compaction leaves them too.
+//! The log never ends before an offset that may have been given out. Where the batches say less
+//! than other files, the next segment starts at the offset that those prove. So there may be gaps
+//! between segments; compaction leaves them too.
 //!
-//! What is missing there is noted, and a replica that follows a leader gets it [again](super::repair).
+//! What is missing there is noted, and a replica that follows a leader gets it
+//! [again](super::repair).
 mod indexes;
 mod offsets;
 mod unreadable;
@@ -154,7 +157,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Another replica may have the records of these offsets, and this one is no better than after a loss of power.
+    /// Another replica may have the records of these offsets, and this one is no better than after
+    /// a loss of power.
     fn lacks(&self, from: Offset, to: Offset) {
         self.files.missing.add(from, to);
         self.files.directory.note_loss();
@@ -227,7 +231,8 @@ impl Recovery<'_> {
         })
     }
 
-    /// A closed segment below the recovery point. Only if it has no index although it should, it is read.
+    /// A closed segment below the recovery point. Only if it has no index although it should, it is
+    /// read.
     fn take_as_is(&self, found: &SegmentFiles, end: Offset) -> Result<Closed, Error> {
         let length = |listed: Option<ListedFiles>| listed.map_or(0, |listed| listed.length);
         let size = self.size(found)?;
@@ -292,7 +297,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Reads a segment from the recovery point on, or all of it. `follower` is where the next one with records starts.
+    /// Reads a segment from the recovery point on, or all of it. `follower` is where the next one
+    /// with records starts.
     fn scan(
         &mut self,
         found: &SegmentFiles,
@@ -389,14 +395,16 @@ impl Recovery<'_> {
         })
     }
 
-    /// Below the recovery point, the file has the epochs. What it says beyond may be of a log that was truncated since.
+    /// Below the recovery point, the file has the epochs. What it says beyond may be of a log that
+    /// was truncated since.
     fn note_epoch(&self, epochs: &mut LeaderEpochs, header: &BatchHeader) {
         if !self.stop.clean && header.base_offset >= self.recovery_point {
             epochs.observe(header.partition_leader_epoch, header.base_offset);
         }
     }
 
-    /// Removes the end of a segment. What is cut off must not come back, among what is appended in its place.
+    /// Removes the end of a segment. What is cut off must not come back, among what is appended in
+    /// its place.
     fn cut(
         &mut self,
         file: &dyn LogFile,
@@ -425,7 +433,7 @@ impl Recovery<'_> {
             .map_err(|error| self.files.directory.fatal(&path, &error))
     }
 
-    /// The offset after the last valid batch behind a position, if there is any.
+    /// The offset after the last valid batch after a position, if there is any.
     fn end_of_batches(
         &self,
         file: &dyn LogFile,
@@ -449,7 +457,7 @@ impl Recovery<'_> {
         Ok(last)
     }
 
-    /// Takes segments behind a hole out of the log.
+    /// Takes segments after a hole out of the log.
     fn set_aside(&mut self, segments: &[SegmentFiles]) -> Result<(), Error> {
         for segment in segments.iter().rev() {
             self.given_out = self.given_out.max(segment.base);

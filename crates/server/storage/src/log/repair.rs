@@ -1,9 +1,12 @@
-//! Getting back what a log lacks. Records that are damaged, or that were lost with the power, another replica may still have.
+//! Getting back what a log lacks. Records that are damaged, or that were lost with the power,
+//! another replica may still have.
 //!
-//! A [`Gap`] is a range of offsets. What another replica has there is put into its place, in a new copy of the segment. So
-//! nothing that can be read is given up for it, also if no other replica has the records behind the gap.
+//! A [`Gap`] is a range of offsets. What another replica has there is put into its place, in a new
+//! copy of the segment. So nothing that can be read is given up for it, also if no other replica
+//! has the records after the gap.
 //!
-//! A lost segment comes in many pieces. Only the first and the last cost a copy; the others are appended.
+//! A lost segment comes in many pieces. Only the first and the last cost a copy; the others are
+//! appended.
 use super::{Log, Writer, cleaning::Replacement, manifest::SyncMode, read::Segment};
 use crate::{
     Error,
@@ -45,8 +48,8 @@ impl Log {
         has_damage || self.files.missing.first(self.log_start_offset()).is_some()
     }
 
-    /// Returns the first offsets from `from` on whose records are lost. Unlike at a damaged place, a read passes over them without an
-    /// error. This costs next to nothing.
+    /// Returns the first offsets from `from` on whose records are lost. Unlike at a damaged place,
+    /// a read passes over them without an error. This costs next to nothing.
     pub fn missing_from(&self, from: Offset) -> Option<Gap> {
         self.files
             .missing
@@ -115,7 +118,7 @@ impl Log {
         }
     }
 
-    /// Lets the log end before a gap behind which it has nothing. Returns whether there was one.
+    /// Lets the log end before a gap after which it has nothing. Returns whether there was one.
     pub fn end_before_gap(&self, gap: Gap) -> Result<bool, Error> {
         let is_last = gap.to >= self.log_end_offset();
         if is_last {
@@ -124,9 +127,11 @@ impl Log {
         Ok(is_last)
     }
 
-    /// Puts batches into a gap that a leader has from there on. Those behind it are ignored, and say that it has no more.
+    /// Puts batches into a gap that a leader has from there on. Those after it are ignored, and say
+    /// that it has no more.
     ///
-    /// The segment is copied for it. If not all can be filled at once, the rest is a gap of its own.
+    /// The segment is copied for it. If not all can be filled at once, the rest is a gap of its
+    /// own.
     pub fn fill(&self, gap: Gap, batches: Bytes, now_ms: i64) -> Result<(), Error> {
         let flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
@@ -318,7 +323,8 @@ impl Log {
         })
     }
 
-    /// From the segment at `base` on, producers and aborted transactions may be others than was known.
+    /// From the segment at `base` on, producers and aborted transactions may be others than was
+    /// known.
     fn relearn_producers(&self, writer: &mut Writer, base: Offset) -> Result<(), Error> {
         let reset = |trust| {
             let mut view = self.view.write();

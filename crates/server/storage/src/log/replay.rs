@@ -1,4 +1,4 @@
-//! Learns the state of producers from a snapshot and the batches behind it.
+//! Learns the state of producers from a snapshot and the batches after it.
 use super::{Log, Writer, read::Segment};
 use crate::{
     Error, names::suffix, open_files::FileKind, producer_snapshot, producers::Producers,
@@ -8,9 +8,11 @@ use base::Offset;
 use std::{collections::BTreeSet, ops::Range};
 
 impl Log {
-    /// Learns about producers from the latest snapshot not beyond `max_snapshot` and the batches after it.
+    /// Learns about producers from the latest snapshot not beyond `max_snapshot` and the batches
+    /// after it.
     ///
-    /// With `reindex_from`, the transaction indexes have no entries for markers from there on and get them again.
+    /// With `reindex_from`, the transaction indexes have no entries for markers from there on and
+    /// get them again.
     pub(super) fn reload_producers(
         &self,
         writer: &mut Writer,
@@ -54,7 +56,8 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the latest snapshot up to `max` that can be read and that the segments continue, with its offset. Without one, that is zero.
+    /// Returns the latest snapshot up to `max` that can be read and that the segments continue,
+    /// with its offset. Without one, that is zero.
     pub(super) fn latest_snapshot(
         &self,
         snapshots: &BTreeSet<i64>,
@@ -96,7 +99,8 @@ impl Log {
                 continue;
             }
 
-            // A damaged marker ends nothing. One that cannot be read just now must not count as damaged.
+            // A damaged marker ends nothing. One that cannot be read just now must not count as
+            // damaged.
             let body = match header
                 .is_control()
                 .then(|| self.read_body(base, position, &header))

@@ -1,9 +1,11 @@
 //! What a log knows of its older part in a remote tier: where that starts, and its leader epochs.
 //!
-//! All other files, and recovery, see a log that starts with its local records. A lost `mainstem-remote-prefix` must not look like a
-//! deletion, so the log then starts at 0, unconfirmed, until the tier or the leader says more.
+//! All other files, and recovery, see a log that starts with its local records. A lost
+//! `mainstem-remote-prefix` must not look like a deletion, so the log then starts at 0,
+//! unconfirmed, until the tier or the leader says more.
 //!
-//! The file has the lines `CRC`, `START END`, and the epochs below `END` as `leader-epoch-checkpoint` has them.
+//! The file has the lines `CRC`, `START END`, and the epochs below `END` as
+//! `leader-epoch-checkpoint` has them.
 use super::{Log, Writer, listing::Listing};
 use crate::{
     Error,
@@ -161,12 +163,14 @@ impl Log {
             .min(Offset(self.remote.start.load(Acquire).max(0)))
     }
 
-    /// Whether [`Self::earliest_offset`] is more than a lower bound. [`Self::increment_log_start_offset`] confirms it.
+    /// Whether [`Self::earliest_offset`] is more than a lower bound.
+    /// [`Self::increment_log_start_offset`] confirms it.
     pub fn is_start_confirmed(&self) -> bool {
         self.remote.start.load(Acquire) != UNCONFIRMED
     }
 
-    /// Gives the log a remote tier, unless it has one. Without `is_new`, that tier may have records already.
+    /// Gives the log a remote tier, unless it has one. Without `is_new`, that tier may have records
+    /// already.
     pub fn enable_tier(&self, is_new: bool) {
         if !self.is_tiered() {
             let _writer = self.writer.lock();
@@ -315,13 +319,14 @@ impl Log {
         })
     }
 
-    /// Removes all local records, and lets the log go on behind those of the tier.
+    /// Removes all local records, and lets the log go on after those of the tier.
     pub fn resume_behind_tier(&self, resumption: &Resumption) -> Result<(), Error> {
         self.enable_tier(false);
         self.restart(resumption)
     }
 
-    /// Writes what must be there before the first segment of a log that starts over. Returns its producers.
+    /// Writes what must be there before the first segment of a log that starts over. Returns its
+    /// producers.
     pub(super) fn store_resumption(
         &self,
         writer: &mut Writer,

@@ -25,7 +25,8 @@ impl Log {
         self.check_usable()?;
         let end = self.log_end_offset();
         if offset >= end {
-            // This broker may have led without appending anything. Nobody else knows the epoch then.
+            // This broker may have led without appending anything. Nobody else knows the epoch
+            // then.
             let mut view = self.view.write();
             view.epochs_unwritten |= view.epochs.truncate_end(end);
             return Ok(false);
@@ -36,7 +37,8 @@ impl Log {
         let earliest = self.earliest_offset();
         let start = self.log_start_offset();
 
-        // Behind a remote tier, the log must keep the state of its producers, or get it from there again.
+        // After a remote tier, the log must keep the state of its producers, or get it from there
+        // again.
         let starts_over = if earliest < start {
             offset < start
         } else {
@@ -55,8 +57,8 @@ impl Log {
         writer.note_rewrite(segment.base());
         self.lower_checkpoints(end)?;
 
-        // A crash in the middle must not leave later segments behind a gap: they would stay.
-        self.remove_behind(&mut writer, segment.base(), end)?;
+        // A crash in the middle must not leave later segments after a gap: they would stay.
+        self.remove_after(&mut writer, segment.base(), end)?;
         let mut active = self.cut(&segment, position, end)?;
         let kept = aborted.partition_point(|entry| entry.last_offset < end);
         if kept < aborted.len() {
@@ -89,7 +91,8 @@ impl Log {
 
     /// Where the last batch before an offset ends, as a position and an offset.
     ///
-    /// Not at `offset` itself, if there is a gap before it: what is appended next is to follow what is there.
+    /// Not at `offset` itself, if there is a gap before it: what is appended next is to follow what
+    /// is there.
     fn end_before(&self, segment: &Segment, offset: Offset) -> Result<(u32, Offset), Error> {
         let base = segment.base();
         let file = self.files.log_file(base)?;
@@ -107,7 +110,7 @@ impl Log {
             if header.last_offset() >= offset {
                 return Ok(last.unwrap_or((position, header.base_offset.min(offset))));
             }
-            // Damage behind it goes, too.
+            // Damage after it goes, too.
             last = Some((position + header.size_in_file(), header.next_offset()));
         }
         Ok(last.unwrap_or((from, base)))
@@ -219,8 +222,8 @@ impl Log {
         Ok(active)
     }
 
-    /// Removes the files of all segments behind one, and the snapshots of producers beyond `end`.
-    fn remove_behind(&self, writer: &mut Writer, base: Offset, end: Offset) -> Result<(), Error> {
+    /// Removes the files of all segments after one, and the snapshots of producers beyond `end`.
+    fn remove_after(&self, writer: &mut Writer, base: Offset, end: Offset) -> Result<(), Error> {
         let segments = self.view.read().segments();
         // Newest first: if it ends in the middle, the log has no hole.
         for segment in segments
@@ -253,7 +256,8 @@ impl Log {
     }
 }
 
-/// Makes readers wait, and look again if they were looking. The writer's lock is held all the while.
+/// Makes readers wait, and look again if they were looking. The writer's lock is held all the
+/// while.
 struct Truncation<'a> {
     removals: &'a AtomicU64,
     damaged: &'a DamagedPlaces,

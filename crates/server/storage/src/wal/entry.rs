@@ -1,7 +1,8 @@
 //! The format of the write-ahead log. `docs/reference/storage.md` describes it field by field.
 //!
-//! Each entry begins with the marker of its file, a random number that is also in the file's name. So a reader finds the next entry behind a
-//! damaged one, and takes neither a producer's bytes nor those of an earlier file for an entry.
+//! Each entry begins with the marker of its file, a random number that is also in the file's name.
+//! So a reader finds the next entry after a damaged one, and takes neither a producer's bytes nor
+//! those of an earlier file for an entry.
 use crate::{batch_check::crc32c, names};
 use base::{Offset, TopicId};
 use bytes::{Buf, BufMut, Bytes};
@@ -107,9 +108,11 @@ impl Entry {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Item {
     Entry(Entry),
-    /// Bytes from this position on that are no entry, and that an entry follows. What is unreadable at the end of a file is a torn write.
+    /// Bytes from this position on that are no entry, and that an entry follows. What is unreadable
+    /// at the end of a file is a torn write.
     Unreadable(usize),
-    /// An entry at this position that matches its checksum, and that this version cannot have written.
+    /// An entry at this position that matches its checksum, and that this version cannot have
+    /// written.
     Unknown(usize),
 }
 

@@ -1,9 +1,12 @@
-//! Writes the entries of the write-ahead log back to their segments, syncs those, and removes its files.
+//! Writes the entries of the write-ahead log back to their segments, syncs those, and removes its
+//! files.
 //!
-//! That is also done after a kill. The system has then kept all that was written, unless the disk has refused some of it meanwhile.
+//! That is also done after a kill. The system has then kept all that was written, unless the disk
+//! has refused some of it meanwhile.
 //!
-//! Apache Kafka and earlier versions ignore these files. One of them may have used the directory since the crash, so a valid batch is
-//! never replaced by another one. A file with an entry that does not fit is set aside.
+//! Apache Kafka and earlier versions ignore these files. One of them may have used the directory
+//! since the crash, so a valid batch is never replaced by another one. A file with an entry that
+//! does not fit is set aside.
 use super::{
     entry::{self, FileName, Item},
     segment_path,
@@ -54,11 +57,12 @@ struct Replay<'a> {
     ends: Mutex<Offsets>,
 }
 
-/// To be called before any log of the directory is opened. `listing` is what lies in the directory. If the last stop `was_orderly`, it was
-/// that of another program, which has left the files of an earlier run.
+/// To be called before any log of the directory is opened. `listing` is what lies in the directory.
+/// If the last stop `was_orderly`, it was that of another program, which has left the files of an
+/// earlier run.
 ///
-/// Where entries are damaged, it returns the offsets below which logs were durable. So recovery takes the gaps for damage, and keeps what
-/// lies behind them.
+/// Where entries are damaged, it returns the offsets below which logs were durable. So recovery
+/// takes the gaps for damage, and keeps what lies after them.
 pub(crate) fn replay(
     directory: &Directory,
     listing: &[fs::Entry],
@@ -105,7 +109,8 @@ pub(crate) fn replay(
 
     let bytes = replay.restored_bytes.into_inner();
     if bytes > 0 {
-        // It was more than a kill, whatever it looks like. Logs without copies may have lost something.
+        // It was more than a kill, whatever it looks like. Logs without copies may have lost
+        // something.
         directory.last_run.doubt();
         tracing::info!(directory = %directory.path.display(), bytes, "records were restored from the write-ahead log");
     }
@@ -117,8 +122,8 @@ pub(crate) fn replay(
     Ok(replay.ends.into_inner())
 }
 
-/// Writes the copies that these files have of these segments once more. What a failed write has left in the page cache is not
-/// written by a sync.
+/// Writes the copies that these files have of these segments once more. What a failed write has
+/// left in the page cache is not written by a sync.
 pub(super) fn write_again(
     directory: &Directory,
     names: &[FileName],
@@ -148,7 +153,8 @@ fn write_copies(
                 .try_for_each(|range| range.write_to(&*file))
         });
         match written {
-            // Retention has removed it. Or the file system needs room to overwrite, and the drain is what makes room.
+            // Retention has removed it. Or the file system needs room to overwrite, and the drain
+            // is what makes room.
             Err(error) if error.kind() == io::ErrorKind::NotFound || fs::is_no_space(&error) => {}
             written => written.map_err(|error| directory.failed(&path, &error))?,
         }
@@ -279,7 +285,8 @@ impl Replay<'_> {
                 );
             }
 
-            // Also what seems to be there: after a failed write, the page cache has what the disk lacks.
+            // Also what seems to be there: after a failed write, the page cache has what the disk
+            // lacks.
             range.write_to(&*file)?;
             length = length.max(range.end());
             self.restored_bytes.fetch_add(lost, Relaxed);
@@ -301,7 +308,8 @@ impl CopiedRange {
         )
     }
 
-    /// The size of the batches that the segment lacks. `None` if it has other batches in their place, or their offsets are elsewhere.
+    /// The size of the batches that the segment lacks. `None` if it has other batches in their
+    /// place, or their offsets are elsewhere.
     fn lost_bytes(&self, file: &dyn LogFile, next_base: Offset) -> io::Result<Option<usize>> {
         let mut present = Vec::new();
         file.read_at(&mut present, self.batches.len(), u64::from(self.position))?;
@@ -344,7 +352,8 @@ impl CopiedRange {
     }
 }
 
-/// Follows the batches of a segment until one ends at or beyond a position. Returns the position and the offset that they lead to.
+/// Follows the batches of a segment until one ends at or beyond a position. Returns the position
+/// and the offset that they lead to.
 fn walk_to(file: &dyn LogFile, position: u32) -> io::Result<(u32, Offset)> {
     let mut at = 0;
     let mut next = Offset::ZERO;

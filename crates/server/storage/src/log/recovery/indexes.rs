@@ -17,8 +17,8 @@ use base::Offset;
 use records::BatchHeader;
 
 impl Recovery<'_> {
-    /// Takes index entries below the recovery point, if the log agrees with the last of each. Returns the offset at which the
-    /// batch starts that the last one leads to, if that is certain.
+    /// Takes index entries below the recovery point, if the log agrees with the last of each.
+    /// Returns the offset at which the batch starts that the last one leads to, if that is certain.
     pub(super) fn load_indexes(
         &mut self,
         active: &mut Active,
@@ -47,7 +47,8 @@ impl Recovery<'_> {
             offsets.retain(|entry| entry.position < size);
         }
 
-        // If the offset of the last indexed batch has changed, its neighbours tell it: the check begins before it.
+        // If the offset of the last indexed batch has changed, its neighbours tell it: the check
+        // begins before it.
         if let [.., before, last] = offsets[..]
             && !self.ends_as_indexed(base, last)?
             && self.ends_as_indexed(base, before)?
@@ -126,7 +127,8 @@ impl Recovery<'_> {
             })
     }
 
-    /// Kafka may make one entry for several batches, with the position of the first and the offset of the last.
+    /// Kafka may make one entry for several batches, with the position of the first and the offset
+    /// of the last.
     fn ends_as_indexed(&self, base: Offset, entry: OffsetEntry) -> Result<bool, Error> {
         let header = self.header_at(base, entry.position)?;
         let end = base.plus(i64::from(entry.relative_offset));
@@ -204,7 +206,8 @@ impl TxnIndexCheck<'_> {
             if self.manifest.is_some_and(|manifest| {
                 manifest.may_be_stale(segment.base, u64::from(segment.size))
             }) {
-                // It may have aborted records that compaction has removed together with their entries.
+                // It may have aborted records that compaction has removed together with their
+                // entries.
                 segment.txn_index.lock().trust = Trust::Outdated;
             }
         }
@@ -221,7 +224,8 @@ impl TxnIndexCheck<'_> {
         let kept = entries.partition_point(|entry| entry.last_offset < self.trusted);
         let length = kept * txn_index::ENTRY;
 
-        // Entries are written ahead of their markers, so that behind the last trusted one there may be anything.
+        // Entries are written ahead of their markers, so that after the last trusted one there may
+        // be anything.
         let is_malformed = kept == entries.len() && length < bytes.len();
         let trust = match self.manifest.and_then(|manifest| manifest.segment(base)) {
             _ if base >= self.trusted => Some(Trust::Proven),
@@ -251,7 +255,8 @@ impl TxnIndexCheck<'_> {
         Ok(digest)
     }
 
-    /// Whether a segment has neither an offset index nor a transaction index. Whoever removes one usually removes all.
+    /// Whether a segment has neither an offset index nor a transaction index. Whoever removes one
+    /// usually removes all.
     fn has_lost_indexes(&self, base: Offset) -> bool {
         let segments = &self.listing.segments;
         let found = segments.binary_search_by_key(&base, |segment| segment.base);

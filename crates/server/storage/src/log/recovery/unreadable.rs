@@ -18,7 +18,8 @@ const MIN_LOOK: u32 = 2048;
 const MAX_BATCH_OFFSETS: i64 = 1 << 20;
 
 impl Recovery<'_> {
-    /// If a scan has ended at damage, takes note of it. Returns the position behind it and the offset that comes there.
+    /// If a scan has ended at damage, takes note of it. Returns the position after it and the
+    /// offset that comes there.
     pub(super) fn pass_damage(
         &mut self,
         file: &dyn LogFile,
@@ -57,7 +58,8 @@ impl Recovery<'_> {
     }
 }
 
-/// Looks at the bytes from where a scan has ended to `resume`, where the next valid batch or the end of the file is.
+/// Looks at the bytes from where a scan has ended to `resume`, where the next valid batch or the
+/// end of the file is.
 fn examine(
     file: &dyn LogFile,
     end: &ScanEnd,
@@ -93,8 +95,8 @@ fn examine(
     })
 }
 
-/// Whether zeros stand in for the end of a batch. One zero is how most batches end, so that counts only if another byte there
-/// makes the batch valid.
+/// Whether zeros stand in for the end of a batch. One zero is how most batches end, so that counts
+/// only if another byte there makes the batch valid.
 fn ends_unwritten(header: &BatchHeader, batch: &[u8]) -> bool {
     if batch.ends_with(&[0, 0]) {
         return true;
@@ -107,7 +109,8 @@ fn ends_unwritten(header: &BatchHeader, batch: &[u8]) -> bool {
     (1..=u8::MAX).any(|last| header.compute_crc(&[last]) ^ header.compute_crc(&[0]) == difference)
 }
 
-/// The offset after the damaged batches at the end of a log, as far as their headers tell. They have at least one record.
+/// The offset after the damaged batches at the end of a log, as far as their headers tell. They
+/// have at least one record.
 fn claimed_end(file: &dyn LogFile, end: &ScanEnd) -> io::Result<Offset> {
     let mut position = end.valid;
     let mut next = end.next;
@@ -124,10 +127,10 @@ fn claimed_end(file: &dyn LogFile, end: &ScanEnd) -> io::Result<Offset> {
                 .max()
                 .unwrap_or(1),
         );
-        let Some(behind) = position.checked_add(header.size_in_file()) else {
+        let Some(after) = position.checked_add(header.size_in_file()) else {
             break;
         };
-        position = behind;
+        position = after;
     }
     Ok(next.max(end.next.next()))
 }
