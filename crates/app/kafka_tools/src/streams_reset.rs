@@ -1,18 +1,17 @@
-//! `kafka-streams-application-reset`: moves the input offsets of an application, and deletes its internal topics.
+//! `kafka-streams-application-reset`: moves the input offsets of an application, and deletes its
+//! internal topics.
 //!
-//! Unlike Kafka's tool, it keeps a topic whose name also fits another application, unless `--internal-topics` names it.
+//! Unlike Kafka's tool, it keeps a topic whose name also fits another application, unless
+//! `--internal-topics` names it.
 use super::{
     Outcome, Stop, client,
     consumer_groups::times,
     options::{Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, split, value},
 };
-use ::client::{
-    Admin, ErrorCode, TopicPartition,
-    admin::{IsolationLevel, OffsetSpec},
-};
+use ::client::{Admin, ErrorCode, TopicPartition, admin::OffsetSpec};
 use base::CollectOrdered;
 use inspect::{
-    offset_reset::{NewOffset, Target, parse_offsets},
+    offset_reset::{self, NewOffset, Offsets, Target, parse_offsets},
     streams::{Application, Error, Reset, ResetOptions},
 };
 use std::{collections::BTreeMap, fs};
@@ -32,12 +31,14 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "input-topics",
             "String: list",
-            "Comma-separated input topics, whose offsets move. By default they move to the first record.",
+            "Comma-separated input topics, whose offsets move. By default they move to the first \
+             record.",
         ),
         value(
             "intermediate-topics",
             "String: list",
-            "Comma-separated topics that the application writes and reads. Their offsets move to the end.",
+            "Comma-separated topics that the application writes and reads. Their offsets move to \
+             the end.",
         ),
         value(
             "internal-topics",
@@ -99,7 +100,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
     if args.renamed("config-file", "command-config") {
         tell!(
-            "Option --config-file has been deprecated and will be removed in a future version. Use --command-config instead."
+            "Option --config-file has been deprecated and will be removed in a future version. \
+             Use --command-config instead."
         );
     }
 
@@ -150,7 +152,8 @@ async fn reset(args: &Arguments, target: Target) -> Outcome {
     }
     if args.has("dry-run") {
         tell!(
-            "----Dry run displays the actions which will be performed when running Streams Reset Tool----"
+            "----Dry run displays the actions which will be performed when running Streams Reset \
+             Tool----"
         );
     } else {
         reset
@@ -246,7 +249,8 @@ impl Goal {
         })
     }
 
-    /// Returns what Kafka's tool says when a partition goes to an end of its log in place of the target.
+    /// Returns what Kafka's tool says when a partition goes to an end of its log in place of the
+    /// target.
     fn remark(&self, offset: &NewOffset) -> Option<String> {
         let NewOffset {
             topic, partition, ..
@@ -271,27 +275,26 @@ impl Goal {
                 })
             }
             Target::Time(_) if offset.new_offset >= end => Some(format!(
-                "Partition {partition} from topic {topic} is empty, without a committed record. Falling back to latest known offset."
+                "Partition {partition} from topic {topic} is empty, without a committed record. \
+                 Falling back to latest known offset."
             )),
             _ => None,
         }
     }
 }
 
+/// Lists an offset for every partition: 0 if it has none.
 async fn list_offsets(
     admin: &Admin,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
-) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
-    let specs = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
-    let listed: Vec<_> = admin
-        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
-        .await
-        .all()?;
-    Ok(listed
-        .into_iter()
-        .map(|(at, listed)| (at, listed.offset.unwrap_or(0)))
-        .collect_map())
+) -> Result<Offsets, Stop> {
+    let partitions = partitions.iter().cloned().collect_set();
+    let found = offset_reset::list_offsets(admin, &partitions, spec).await?;
+
+    let mut offsets: Offsets = partitions.into_iter().map(|at| (at, 0)).collect_map();
+    offsets.extend(found);
+    Ok(offsets)
 }
 
 fn print_topics(inputs: &[String], intermediates: &[String], exists: &dyn Fn(&String) -> bool) {
