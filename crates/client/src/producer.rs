@@ -39,6 +39,7 @@ use crate::{
 use accumulator::{AddressedRecord, AppendError};
 pub use codecs::TopicCodecs;
 pub use delivery::{Delivery, RecordMetadata};
+use host::clock::now_ms;
 use memory::Ticket;
 use records::NewRecord;
 pub use records::{Codec, Compression, Header};
@@ -432,13 +433,6 @@ fn addressed<'a>(record: &Record<'a>) -> AddressedRecord<'a> {
             headers: record.headers,
         },
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

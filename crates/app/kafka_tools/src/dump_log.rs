@@ -184,7 +184,7 @@ impl Decoder {
                 i32::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string()
             }
             Self::Long => i64::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string(),
-            Self::Default => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+            Self::Default => base::hex::to_hex(bytes),
         })
     }
 }

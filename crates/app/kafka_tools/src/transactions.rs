@@ -13,6 +13,7 @@ use ::client::{
     },
 };
 use base::{ColdSort, CollectOrdered, NodeId};
+use host::clock::now_ms;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -161,13 +162,6 @@ pub(super) fn run(words: &[String]) -> Outcome {
 fn failed(what: impl Into<String>) -> impl FnOnce(Error) -> Stop {
     let what = what.into();
     move |error| Stop::Failed(format!("{what}: {}.", errors::message(&error)))
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 fn print<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> Outcome {

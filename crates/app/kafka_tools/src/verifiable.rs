@@ -1,4 +1,5 @@
 //! What the verifiable tools share: events as lines of JSON, and shutdown on a signal.
+pub(super) use host::clock::now_ms;
 use host::signals::Signal;
 use serde_json::{Map, Value};
 use std::{
@@ -6,13 +7,6 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 use terminal::ForPeople;
-
-pub(super) fn now_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-}
 
 /// Writes the event as one line in one call, so that a reader never sees a part of it.
 pub(super) fn print_event(name: &str, fields: Value) -> io::Result<()> {

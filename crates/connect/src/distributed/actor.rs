@@ -32,6 +32,7 @@ use crate::{
 };
 use assigned::LocalWork;
 use client::{Cluster, Producer, Replay, group::Member, producer::TransactionalProducer};
+use host::clock::now_ms;
 use joining::{GroupClients, Workers, open};
 use shared_configs::read;
 use shared_statuses::note;
@@ -323,12 +324,4 @@ impl Actor {
         let _ = timeout(RETRY_BACKOFF, self.member.leave()).await;
         let _ = done.send(());
     }
-}
-
-/// Returns milliseconds since 1970.
-fn now_millis() -> i64 {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    now.as_millis().try_into().unwrap_or(i64::MAX)
 }

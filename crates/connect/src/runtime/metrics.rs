@@ -65,10 +65,7 @@ impl SampledGauge {
 
 /// Returns milliseconds since 1970.
 fn now_ms() -> u64 {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    now.as_millis().try_into().unwrap_or(u64::MAX)
+    host::clock::now_ms().unsigned_abs()
 }
 
 fn micros(duration: Duration) -> u64 {

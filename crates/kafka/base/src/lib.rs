@@ -4,6 +4,7 @@
 //! that means something. `Offset - Offset` is a count; `Offset + Offset` does not compile.
 //!
 //! [`CollectOrdered`] and [`ColdSort`] stand in for the functions of the standard library that cost the most build time.
+//! [`hex`] and [`varint`] are the small encodings that many crates need.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -14,6 +15,7 @@ mod identifiers;
 mod offset;
 mod sort;
 mod topic_id;
+pub mod varint;
 
 pub use byte_count::ByteCount;
 pub use collect::CollectOrdered;

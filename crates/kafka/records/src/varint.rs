@@ -3,6 +3,7 @@
 //! As in Kafka, bits beyond the width of the type are dropped; a number that goes on after its longest form is an
 //! error.
 use crate::error::RecordFault;
+use base::varint::to_zigzag;
 
 /// Bytes of the longest `i32`.
 pub(crate) const MAX_VARINT_LEN: usize = 5;
@@ -62,7 +63,7 @@ pub(crate) fn write_i32(value: i32, out: &mut Vec<u8>) {
 
 /// Zigzag gives an `i32` and the same number as `i64` the same bytes.
 pub(crate) fn write_i64(value: i64, out: &mut Vec<u8>) {
-    let mut raw = zigzag(value);
+    let mut raw = to_zigzag(value);
     while raw >= 0x80 {
         out.push(raw as u8 | 0x80);
         raw >>= 7;
@@ -75,12 +76,8 @@ pub(crate) fn len_i32(value: i32) -> usize {
 }
 
 pub(crate) fn len_i64(value: i64) -> usize {
-    let bits = 64 - (zigzag(value) | 1).leading_zeros() as usize;
+    let bits = 64 - (to_zigzag(value) | 1).leading_zeros() as usize;
     bits.div_ceil(7)
-}
-
-fn zigzag(value: i64) -> u64 {
-    ((value << 1) ^ (value >> 63)) as u64
 }
 
 #[cfg(test)]

@@ -19,6 +19,8 @@ pub mod typed;
 pub use input::{CHUNK_SIZE, Input, MAX_MEMORY_KEY};
 pub use precision::Precision;
 
+use base::varint::from_zigzag;
+use base::varint::split_varint;
 use bytes::Bytes;
 use schema::data::{Data, Schema, Value};
 use std::{io, sync::Arc, time::Instant};
@@ -183,21 +185,6 @@ pub fn crc32(bytes: &[u8]) -> u32 {
     let mut crc = flate2::Crc::new();
     crc.update(bytes);
     crc.sum()
-}
-
-/// Takes an unsigned integer of variable length from the front of `bytes`.
-fn split_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let last = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
-    Some(
-        bytes
-            .split_off(..=last)?
-            .iter()
-            .rfold(0, |value, byte| (value << 7) | u64::from(byte & 0x7f)),
-    )
-}
-
-fn unzigzag(number: u64) -> i64 {
-    (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
 /// Returns the value that is written for a null: the default of its schema, as the converters do.

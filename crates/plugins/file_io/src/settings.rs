@@ -5,6 +5,7 @@ use connect_api::{
     config_def::{Config, ConfigDef, Importance, Key, Notice, Verdict, keys},
     connector::Finding,
 };
+pub use host::clock::now_ms;
 use jiff::tz::TimeZone;
 use std::fmt::Display;
 
@@ -73,8 +74,4 @@ pub fn zone(config: &Config, key: &str) -> Result<TimeZone> {
         return Ok(TimeZone::UTC);
     };
     java::time::zone(name).map_err(|error| refusal(key, format!("is no time zone: {error}")))
-}
-
-pub fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
 }

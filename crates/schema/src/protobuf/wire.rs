@@ -1,6 +1,7 @@
 //! Protobuf's binary encoding, and the message indexes that Confluent's serializers put in front of it.
 use super::syntax::MAX_DEPTH;
 use crate::Error;
+pub(super) use base::varint::{from_zigzag, to_zigzag, write_varint};
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -102,7 +103,7 @@ impl Encoded<'_> {
 
     pub(super) fn write_untagged(self, bytes: &mut Vec<u8>) {
         match self {
-            Self::Varint(number) => varint(number, bytes),
+            Self::Varint(number) => write_varint(number, bytes),
             Self::Fixed64(number) => bytes.extend(number.to_le_bytes()),
             Self::Fixed32(number) => bytes.extend(number.to_le_bytes()),
             Self::Bytes(content) => prefixed(content, bytes),
@@ -112,28 +113,12 @@ impl Encoded<'_> {
 }
 
 pub(super) fn tag(number: u32, wire: u32, bytes: &mut Vec<u8>) {
-    varint(((number << 3) | wire).into(), bytes);
-}
-
-pub(super) fn varint(mut number: u64, bytes: &mut Vec<u8>) {
-    while number >= 0x80 {
-        bytes.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number.to_le_bytes()[0]);
+    write_varint(((number << 3) | wire).into(), bytes);
 }
 
 pub(super) fn prefixed(content: &[u8], bytes: &mut Vec<u8>) {
-    varint(content.len() as u64, bytes);
+    write_varint(content.len() as u64, bytes);
     bytes.extend(content);
-}
-
-pub(super) fn to_zigzag(number: i64) -> u64 {
-    ((number << 1) ^ (number >> 63)).cast_unsigned()
-}
-
-pub(super) fn from_zigzag(number: u64) -> i64 {
-    (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
 /// Returns the number and the wire type of a field.
@@ -164,6 +149,6 @@ pub(crate) fn write_indexes(indexes: &[usize], bytes: &mut Vec<u8>) {
         return;
     }
     for number in std::iter::once(indexes.len()).chain(indexes.iter().copied()) {
-        varint((number as u64) << 1, bytes);
+        write_varint((number as u64) << 1, bytes);
     }
 }

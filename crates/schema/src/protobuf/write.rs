@@ -1,7 +1,7 @@
 //! From values to bytes.
 use super::{
     Field, JsonMessage, Message, Shape, Type, json,
-    wire::{prefixed, tag, to_zigzag, varint},
+    wire::{prefixed, tag, to_zigzag, write_varint},
 };
 use crate::{Error, data::Value};
 
@@ -114,7 +114,7 @@ fn nested(bytes: &mut Vec<u8>, part: impl FnOnce(&mut Vec<u8>) -> Result<()>) ->
     let start = bytes.len();
     part(bytes)?;
     let mut length = Vec::with_capacity(5);
-    varint((bytes.len() - start) as u64, &mut length);
+    write_varint((bytes.len() - start) as u64, &mut length);
     bytes.splice(start..start, length);
     Ok(())
 }
@@ -124,7 +124,7 @@ fn integers(numbers: &[i64], bytes: &mut Vec<u8>) -> Result<()> {
     nested(bytes, |bytes| {
         for (number, value) in (1..).zip(numbers).filter(|(_, value)| **value != 0) {
             tag(number, 0, bytes);
-            varint(value.cast_unsigned(), bytes);
+            write_varint(value.cast_unsigned(), bytes);
         }
         Ok(())
     })
@@ -137,10 +137,10 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
     };
     match (type_, value) {
         (Type::Int32 | Type::Int16 | Type::Int8 | Type::Int64 | Type::Uint64, _) => {
-            varint(integer()?.cast_unsigned(), bytes);
+            write_varint(integer()?.cast_unsigned(), bytes);
         }
-        (Type::Uint32, _) => varint(narrow(integer()?)?.into(), bytes),
-        (Type::Sint32 | Type::Sint64, _) => varint(to_zigzag(integer()?), bytes),
+        (Type::Uint32, _) => write_varint(narrow(integer()?)?.into(), bytes),
+        (Type::Sint32 | Type::Sint64, _) => write_varint(to_zigzag(integer()?), bytes),
         (Type::Fixed32, _) => bytes.extend(narrow(integer()?)?.to_le_bytes()),
         (Type::Sfixed32, Value::Int32(number)) => bytes.extend(number.to_le_bytes()),
         (Type::Fixed64 | Type::Sfixed64, _) => bytes.extend(integer()?.to_le_bytes()),
@@ -149,7 +149,9 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
         (Type::Boolean, Value::Boolean(value)) => bytes.push((*value).into()),
         (Type::String, Value::String(text)) => prefixed(text.as_utf8(), bytes),
         (Type::Bytes, Value::Bytes(content)) => prefixed(content, bytes),
-        (Type::Enum(_), Value::Int32(number)) => varint(i64::from(*number).cast_unsigned(), bytes),
+        (Type::Enum(_), Value::Int32(number)) => {
+            write_varint(i64::from(*number).cast_unsigned(), bytes)
+        }
         (Type::Enum(names), Value::String(text)) => {
             let number = names
                 .values
@@ -160,7 +162,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
                 number.or_else(|| text.strip_prefix(&names.unknown_prefix())?.parse().ok());
             let number =
                 number.ok_or_else(|| Error::data(format!("`{text}` is no name of its enum")))?;
-            varint(i64::from(number).cast_unsigned(), bytes);
+            write_varint(i64::from(number).cast_unsigned(), bytes);
         }
         (Type::Json(JsonMessage { file, message }), Value::String(text)) => {
             prefixed(&json::encode(file, *message, text)?, bytes);
@@ -225,7 +227,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
             ] {
                 if value != 0 {
                     tag(number, 0, bytes);
-                    varint(value.cast_unsigned(), bytes);
+                    write_varint(value.cast_unsigned(), bytes);
                 }
             }
             Ok(())

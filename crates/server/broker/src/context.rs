@@ -2,7 +2,6 @@
 pub(crate) mod access_control;
 pub(crate) mod audit_topic;
 pub(crate) mod client_metrics;
-pub(crate) mod clock;
 pub(crate) mod config_view;
 pub(crate) mod contact;
 pub(crate) mod error;
@@ -23,11 +22,11 @@ use ::metadata::{MetadataImage, Partition};
 use access_control::AccessControl;
 use base::{BrokerEpoch, NodeId, Offset};
 use client_metrics::ClientMetrics;
-use clock::unix_ms;
 use config::ServerConfig;
 use contact::Contact;
 use group_settings::GroupSettingsCache;
 use host::Host;
+use host::clock;
 use metrics::Metrics;
 use parking_lot::Mutex;
 use quorum::MetadataFeed;
@@ -121,7 +120,7 @@ impl NodeContext {
     }
 
     pub(crate) fn now_ms(&self) -> i64 {
-        unix_ms()
+        clock::now_ms()
     }
 
     pub(crate) fn broker_epoch(&self) -> BrokerEpoch {

@@ -21,6 +21,7 @@ use crate::{
 };
 use base::{LeaderEpoch, Offset};
 use bytes::Bytes;
+pub(crate) use host::clock::now_ms;
 use host::{
     Host,
     files::{self, FileSystem},
@@ -739,14 +740,6 @@ fn sync_what_was_read(fs: &dyn FileSystem, dir: &Path, state: &State) -> io::Res
         }
     }
     Ok(())
-}
-
-/// For what is stored with a time but decided without.
-pub(crate) fn now_ms() -> i64 {
-    let since_1970 = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// A quorum of one.

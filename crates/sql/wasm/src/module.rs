@@ -16,11 +16,7 @@ pub(crate) struct Module {
 
 pub(crate) fn hash_of(bytes: &[u8]) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-    digest
-        .as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    base::hex::to_hex(digest.as_ref())
 }
 
 impl Module {

@@ -32,6 +32,7 @@ use crate::{
 };
 use base::CollectOrdered;
 use client::{Admin, TopicPartition, consumer, producer};
+pub(crate) use host::clock::now_ms;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
@@ -275,12 +276,4 @@ impl Shared {
             state_bytes: self.config.state.size_bytes(),
         })
     }
-}
-
-/// The wall-clock time in milliseconds since 1970.
-pub(crate) fn now_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

@@ -17,6 +17,7 @@ use super::{
     windows::{Window, Windowed, millis, session_key, split_session_key},
 };
 use ::serde::{Serialize, de::DeserializeOwned};
+use base::varint::{to_zigzag, write_varint};
 use bytes::Bytes;
 use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 
@@ -364,13 +365,8 @@ impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
 
 /// Kafka's variable-length integer.
 fn zigzag(number: usize) -> Vec<u8> {
-    let mut rest = number << 1;
     let mut bytes = Vec::new();
-    while rest > 0x7f {
-        bytes.push((rest & 0x7f) as u8 | 0x80);
-        rest >>= 7;
-    }
-    bytes.push(rest as u8);
+    write_varint(to_zigzag(number as i64), &mut bytes);
     bytes
 }
 

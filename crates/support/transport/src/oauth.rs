@@ -17,6 +17,7 @@ use crate::{
 use bytes::Bytes;
 pub use cache::{Fetch, TokenCache};
 pub use endpoint::Endpoint;
+pub use host::clock::now_ms;
 use serde_json::Value;
 pub(crate) use source::{CLIENT_ID, CLIENT_SECRET, ENDPOINT_URL};
 pub use source::{Settings, TokenSource};
@@ -225,14 +226,6 @@ impl<T> fmt::Debug for AccessToken<T> {
             .field("expires_ms", &self.expires_ms)
             .finish_non_exhaustive()
     }
-}
-
-/// Returns the milliseconds since 1970. Tokens expire by the wall clock, which also runs while a machine sleeps.
-pub fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_millis() as i64
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ const IMPURE: &[&str] = &[
     "std::env",
     "SystemTime::now",
     "Instant::now",
+    "host::clock",
     "rand::",
     "Uuid::new_v4",
     "tokio::",

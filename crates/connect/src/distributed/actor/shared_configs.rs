@@ -1,6 +1,6 @@
 //! Reads and writes the topic of configurations.
 
-use super::{Actor, now_millis};
+use super::{Actor, now_ms};
 use crate::{
     Error, Result,
     config_def::Settings,
@@ -196,7 +196,7 @@ impl Actor {
         let key = SessionKey {
             key,
             algorithm: HMAC.to_owned(),
-            created: now_millis(),
+            created: now_ms(),
         };
         if let Err(error) = self.write(&[ConfigRecord::SessionKey(key)]).await {
             tracing::warn!(%error, "the workers have no new key for their requests");

@@ -1,6 +1,6 @@
 //! Follows the connectors and tasks that run here, and tells the leader how a connector divides its work.
 
-use super::{Actor, MAX_BACKOFF, now_millis};
+use super::{Actor, MAX_BACKOFF, now_ms};
 use crate::{
     Error, Result,
     config_def::Settings,
@@ -50,7 +50,7 @@ impl Actor {
                     let first_use = Some(TopicUse {
                         topic: topic.clone(),
                         task,
-                        discovered: now_millis(),
+                        discovered: now_ms(),
                     });
                     self.send_status(
                         &StatusRecord::Topic {

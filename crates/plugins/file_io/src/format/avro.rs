@@ -5,7 +5,7 @@
 use super::{
     Bookmark, Fault, Input, Item, MAX_MEMORY_KEY, Reader, Writer,
     codec::{self, BlockCodec, MAX_BLOCK_SIZE},
-    crc32, unzigzag,
+    crc32, from_zigzag,
 };
 use bytes::Bytes;
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
@@ -285,7 +285,7 @@ pub fn read_long(source: &mut dyn Read) -> io::Result<i64> {
         let [byte] = read_array(source)?;
         zigzag |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
-            return Ok(unzigzag(zigzag));
+            return Ok(from_zigzag(zigzag));
         }
     }
     Err(io::Error::other("a number is too long"))

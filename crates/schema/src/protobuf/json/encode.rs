@@ -222,10 +222,14 @@ impl<'a> Encoder<'a> {
                 *buffer = base64(token)?;
                 Some(Encoded::Bytes(buffer))
             }
-            (Type::Scalar(Scalar::Bool), Token::Boolean(flag)) => Some(varint((*flag).into())),
+            (Type::Scalar(Scalar::Bool), Token::Boolean(flag)) => {
+                Some(write_varint((*flag).into()))
+            }
             (Type::Scalar(scalar), Token::Number(text)) => number(scalar, text),
             (Type::Scalar(scalar), Token::String(text)) => number(scalar, text),
-            (Type::Enum(index), Token::Null) if is_null_value(self.file, index) => Some(varint(0)),
+            (Type::Enum(index), Token::Null) if is_null_value(self.file, index) => {
+                Some(write_varint(0))
+            }
             (Type::Enum(_), Token::Number(text)) => number(Scalar::Int32, text),
             (Type::Enum(index), _) => {
                 let found = &self.file.enums[index];
@@ -235,7 +239,7 @@ impl<'a> Encoder<'a> {
                     None
                 };
                 let names = || listed(found.syntax.values.iter().map(|value| value.name.as_str()));
-                Some(varint(
+                Some(write_varint(
                     (*number.ok_or_else(|| unexpected(&format!("one of {}", names()), token))?)
                         .into(),
                 ))

@@ -17,11 +17,12 @@ pub(crate) use schedule::Problem;
 
 use crate::{
     cluster::lease::Lease,
-    context::{NodeContext, clock::unix_ms, internal_topics::SHARE_TOPIC, tasks},
+    context::{NodeContext, internal_topics::SHARE_TOPIC, tasks},
     partitions::topics::Topics,
 };
 use base::{ByteCount, TopicId};
 use config::CleanerConfig;
+use host::clock;
 use host::threads::Threads;
 use parking_lot::{Condvar, Mutex};
 use schedule::{DirtyLog, Outcome, Schedule};
@@ -389,7 +390,7 @@ impl Cleaning {
     /// Looks at all compacted logs. Returns those that are due and may be cleaned now.
     fn scan(&self, replicas: &Replicas) -> DueLogs {
         let begun = Instant::now();
-        let now_ms = unix_ms();
+        let now_ms = clock::now_ms();
         let mut dirty = Vec::new();
         let mut candidates = Vec::new();
         let mut failed = Vec::new();
@@ -490,7 +491,7 @@ impl Cleaning {
 
         // The storage is ready for a round that ends at any moment.
         let cleaned = catch_unwind(AssertUnwindSafe(|| {
-            cleaner.clean(candidate, unix_ms(), &mut pace)
+            cleaner.clean(candidate, clock::now_ms(), &mut pace)
         }));
         let took = begun.elapsed();
         match cleaned {

@@ -1,5 +1,6 @@
 //! Periodic work on logs: retention, checkpoints, and what else is due by time.
-use crate::context::{NodeContext, clock::unix_ms, tasks};
+use crate::context::{NodeContext, tasks};
+use host::clock;
 use host::threads::Threads;
 use std::{sync::Arc, time::Duration};
 use storage::LogManager;
@@ -25,13 +26,13 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
         tasks.extend(every(&node.host.threads, storage, delay, period, job))
     };
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |storage| {
-        storage.maintain(unix_ms())
+        storage.maintain(clock::now_ms())
     });
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |_| {
         telemetry::audit::flush()
     });
     every(delay, log.log_retention_check_interval_ms, |storage| {
-        let removed = storage.apply_retention(unix_ms());
+        let removed = storage.apply_retention(clock::now_ms());
         if removed > 0 {
             tracing::info!(segments = removed, "retention removed segments");
         }

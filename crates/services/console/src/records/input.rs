@@ -153,13 +153,5 @@ impl Input {
 
 /// White space between the digits is ignored.
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text
-        .chars()
-        .filter(|it| !it.is_whitespace())
-        .map(|it| u8::try_from(it.to_digit(16)?).ok());
-    let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-    digits
-        .chunks(2)
-        .map(|pair| Some((pair[0] << 4) | pair.get(1)?))
-        .collect()
+    base::hex::from_hex(&text.replace(char::is_whitespace, ""))
 }

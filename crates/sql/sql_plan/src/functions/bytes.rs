@@ -1,6 +1,7 @@
 //! Functions between bytes, numbers and text.
 use super::{Call, Function, form, function};
 use crate::eval::RowError;
+use base::hex::to_hex;
 use base64::{
     Engine, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
@@ -86,7 +87,7 @@ pub(super) fn functions() -> Vec<Function> {
             "MD5",
             "The MD5 hash of text, in hexadecimal digits.",
             vec![form("(text STRING) -> STRING", |call| {
-                Ok(hexadecimal(&Md5::digest(call.text(0)?.as_bytes())).into())
+                Ok(to_hex(&Md5::digest(call.text(0)?.as_bytes())).into())
             })],
         ),
     ]
@@ -112,10 +113,6 @@ fn ordered<const N: usize>(call: &Call<'_>) -> std::result::Result<[u8; N], RowE
         _ => return Err("Byte order must be BIG_ENDIAN or LITTLE_ENDIAN".into()),
     }
     Ok(bytes)
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn decoded(text: &str, encoding: &str) -> std::result::Result<Vec<u8>, RowError> {
@@ -174,7 +171,7 @@ fn encoded(bytes: &[u8], encoding: &str) -> std::result::Result<String, RowError
             })
             .collect()),
         "base64" => Ok(BASE64.encode(bytes)),
-        "hex" => Ok(hexadecimal(bytes)),
+        "hex" => Ok(to_hex(bytes)),
         _ => Err(unknown(encoding)),
     }
 }

@@ -3,6 +3,7 @@
 //! No request waits for the topic. A full outbox drops new entries, so a flood cannot push out what happened before it. Their
 //! numbers are then missing in the topic, which a reader sees as a gap.
 use super::MAX_VALUE_LENGTH;
+use host::clock::now_ms;
 use parking_lot::Mutex;
 use std::{
     collections::VecDeque,
@@ -163,11 +164,6 @@ pub fn topic_delay() -> Option<Duration> {
         .map(delay)
         .max()?;
     Some(Duration::from_millis(delay_ms.try_into().unwrap_or(0)))
-}
-
-fn now_ms() -> i64 {
-    let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    since_epoch.as_millis().try_into().unwrap_or(i64::MAX)
 }
 
 impl Queue {

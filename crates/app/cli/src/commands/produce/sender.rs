@@ -17,6 +17,7 @@ use client::{
     Error, OnUnknownTopic, Producer,
     producer::{Header, Record},
 };
+use host::clock::now_ms;
 use std::{
     ffi::OsStr,
     fs::{self, File},
@@ -573,13 +574,6 @@ fn split_key<'a>(
         ),
         None => (None, record),
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

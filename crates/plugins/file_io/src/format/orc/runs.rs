@@ -1,7 +1,7 @@
 //! ORC's run-length encodings of bytes, booleans and integers.
 
 use super::{Result, damaged, stream::Stream};
-use crate::format::unzigzag;
+use crate::format::from_zigzag;
 
 /// The widths in bits that the codes from 24 on stand for. A lower code is its width minus one.
 const WIDE: [u32; 8] = [26, 28, 30, 32, 40, 48, 56, 64];
@@ -71,7 +71,7 @@ impl Sign {
     fn decode(self, bits: i64) -> i64 {
         match self {
             Self::Unsigned => bits,
-            Self::Zigzag => unzigzag(bits.cast_unsigned()),
+            Self::Zigzag => from_zigzag(bits.cast_unsigned()),
         }
     }
 }

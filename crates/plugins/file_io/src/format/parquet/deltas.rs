@@ -1,7 +1,7 @@
 //! Pure: checks the counts in the delta encodings of byte arrays. The library allocates by them, and a failed allocation ends the process.
 
 use super::levels::unpack;
-use crate::format::{split_varint, unzigzag};
+use crate::format::{from_zigzag, split_varint};
 use parquet::{basic::Encoding, column::page::Page};
 
 /// Returns what the lengths of a page take in memory, and the prefixes that a batch of its values repeats.
@@ -53,7 +53,7 @@ impl Header {
         let mut number = || split_varint(rest).map(|it| it as usize);
         let [block_size, miniblocks, count, first] = [number()?, number()?, number()?, number()?];
         let miniblock_size = block_size.checked_div(miniblocks)?;
-        let first = unzigzag(first as u64) as u32;
+        let first = from_zigzag(first as u64) as u32;
         (count <= page.num_values() as usize).then_some(Self {
             miniblocks,
             miniblock_size,
@@ -69,7 +69,7 @@ impl Header {
         let mut sum = value as usize;
         let mut max = value as usize;
         while left > 0 {
-            let min_delta = unzigzag(split_varint(rest)?) as u32;
+            let min_delta = from_zigzag(split_varint(rest)?) as u32;
             for width in rest.split_off(..self.miniblocks)? {
                 let width = usize::from(*width);
                 let count = left.min(self.miniblock_size);

@@ -3,7 +3,7 @@
 //! Dremio has put a field of its own into the metadata of columns, whose number the format later gave to another type. Thrift's own
 //! readers skip it, and the library does not.
 
-use crate::format::{Input, MAX_MEMORY_KEY, split_varint, unzigzag};
+use crate::format::{Input, MAX_MEMORY_KEY, from_zigzag, split_varint};
 use bytes::Bytes;
 use parquet::{
     errors::{ParquetError, Result},
@@ -142,7 +142,7 @@ impl<'a> Trimmer<'a> {
             let header = self.copy(1)?[0];
             number = match header {
                 _ if header & 15 == 0 => return Some(()),
-                1..16 => unzigzag(self.varint()?) as u16,
+                1..16 => from_zigzag(self.varint()?) as u16,
                 _ => number.wrapping_add((header >> 4).into()),
             };
             self.path.push(number);

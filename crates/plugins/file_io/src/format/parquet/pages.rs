@@ -1,7 +1,7 @@
 //! Gives the library the bytes of a file, and checks the sizes that pages claim, since it allocates by them.
 
 use super::{compression::decompress, deltas, levels::BatchSizes, memory::Memory};
-use crate::format::{Input, codec::MAX_BLOCK_SIZE, input::Stream, split_varint, unzigzag};
+use crate::format::{Input, codec::MAX_BLOCK_SIZE, from_zigzag, input::Stream, split_varint};
 use bytes::Bytes;
 use parquet::{
     basic::{Compression, Type},
@@ -70,7 +70,7 @@ fn plain_size(header: &[u8]) -> Option<usize> {
         [0x14..=0x16, rest @ ..] | [4..=6, 4, rest @ ..] => rest,
         _ => return None,
     };
-    unzigzag(split_varint(&mut rest)?).try_into().ok()
+    from_zigzag(split_varint(&mut rest)?).try_into().ok()
 }
 
 fn damaged(reason: &str) -> ParquetError {

@@ -1,6 +1,7 @@
 //! Pure: reads the gauges and sums in the message `MetricsData` of OpenTelemetry, which is in Protobuf.
 //!
 //! Only the fields that Kafka's clients send are understood. Others are skipped, as Protobuf allows.
+use base::varint::split_varint;
 
 /// One value of a metric.
 #[derive(Debug, PartialEq)]
@@ -145,30 +146,18 @@ fn fields(mut rest: &[u8]) -> impl Iterator<Item = Result<(u64, Value<'_>), Malf
 }
 
 fn field<'a>(rest: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
-    let tag = varint(rest)?;
+    let tag = split_varint(rest)?;
     let value = match tag & 7 {
-        0 => Value::Varint(varint(rest)?),
+        0 => Value::Varint(split_varint(rest)?),
         1 => Value::Fixed64(rest.split_off(..8)?.try_into().ok()?),
         2 => {
-            let length = usize::try_from(varint(rest)?).ok()?;
+            let length = usize::try_from(split_varint(rest)?).ok()?;
             Value::Bytes(rest.split_off(..length)?)
         }
         5 => rest.split_off(..4).map(|_| Value::Fixed32)?,
         _ => return None,
     };
     Some((tag >> 3, value))
-}
-
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = *rest.split_off_first()?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
 }
 
 #[cfg(test)]

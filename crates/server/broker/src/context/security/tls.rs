@@ -1,6 +1,7 @@
 //! The TLS of one listener: its certificate, whom it trusts, and which certificate may replace the present one.
-use crate::context::{clock::unix_ms, principal::Principal};
+use crate::context::principal::Principal;
 use config::SslConfig;
+use host::clock;
 use rustls::{
     ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection,
     pki_types::ServerName,
@@ -157,7 +158,7 @@ impl ListenerTls {
 
     fn invalidity(&self) -> Option<String> {
         let certificate = self.certificate.as_ref()?;
-        let now = unix_ms() / 1000;
+        let now = clock::now_ms() / 1000;
         let problem = match now {
             now if now < certificate.not_before => "is not valid yet",
             now if now > certificate.not_after => "has expired",

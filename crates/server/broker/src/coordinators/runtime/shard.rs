@@ -1,11 +1,12 @@
 //! One coordinator on one partition, for one leader epoch.
 use super::{EffectHandler, Factory, RuntimeOptions, StateMachine, Unavailable, loading};
 use crate::{
-    context::{clock::unix_ms, tasks},
+    context::tasks,
     partitions::{partition::Partition, waiters::Waiter},
 };
 use base::{LeaderEpoch, Offset};
 use coordinator::{Coordinator, CoordinatorRecord, Driver, Now, Outcome, Producer, Refusal, Token};
+use host::clock;
 use host::threads::Threads;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
@@ -162,7 +163,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
             .as_mut()
             .filter(|_| !self.is_closed())
             .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-        let end = self.partition.append_marker(marker, unix_ms())?;
+        let end = self.partition.append_marker(marker, clock::now_ms())?;
         driver.replay_end_of_transaction(end.plus(-1), marker.producer, marker.end);
         Ok(end)
     }
@@ -469,6 +470,6 @@ impl coordinator::Log for PartitionLog<'_> {
 fn now() -> Now {
     Now {
         instant: Instant::now(),
-        unix_ms: unix_ms(),
+        unix_ms: clock::now_ms(),
     }
 }

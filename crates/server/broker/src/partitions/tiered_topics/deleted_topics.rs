@@ -2,11 +2,9 @@
 //!
 //! As with logs, only a record of the deletion counts: an unknown topic may be one that the metadata lacks. Each broker that has seen
 //! the record marks the topic in the bucket, and the live broker with the lowest id deletes the objects.
-use crate::{
-    context::clock::unix_ms,
-    partitions::{tiering::Tiering, topics::Topics},
-};
+use crate::partitions::{tiering::Tiering, topics::Topics};
 use base::{CollectOrdered, TopicId};
+use host::clock;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tier::Error;
 
@@ -41,9 +39,9 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
             .collect_set();
         drop(table);
 
-        if due_ms.is_some_and(|due_ms| due_ms <= unix_ms()) {
+        if due_ms.is_some_and(|due_ms| due_ms <= clock::now_ms()) {
             match clean_up(&tiering, &topics).await {
-                Ok(has_more) => due_ms = has_more.then(|| unix_ms() + SETTLE_MS),
+                Ok(has_more) => due_ms = has_more.then(|| clock::now_ms() + SETTLE_MS),
                 Err(error) => {
                     tracing::debug!(%error, "the remote objects of deleted topics stay for now")
                 }
@@ -75,10 +73,10 @@ async fn clean_up(tiering: &Arc<Tiering>, topics: &Topics) -> Result<bool, Error
                 idle.for_each(|led| tiering.serve(topic, led.index, true));
             }
         } else if is_marked || image.was_deleted(id) {
-            let deleted_ms = catalog.mark_deleted(id, unix_ms()).await?;
+            let deleted_ms = catalog.mark_deleted(id, clock::now_ms()).await?;
             let is_first = image.live_brokers().all(|broker| broker.id >= node.node_id);
             if is_first && deleted_ms < tiering.deletion_horizon_ms() {
-                let is_settled = unix_ms().saturating_sub(deleted_ms) >= SETTLE_MS;
+                let is_settled = clock::now_ms().saturating_sub(deleted_ms) >= SETTLE_MS;
                 catalog.purge(id).await?;
                 if is_settled {
                     catalog.remove(id).await?;

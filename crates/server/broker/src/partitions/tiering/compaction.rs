@@ -4,9 +4,10 @@
 //! The local cleaner leaves tiered logs alone, and replicas drop their copies of that prefix. So no
 //! tombstone or marker is removed while an older copy of its records remains.
 use super::RemoteLog;
-use crate::{cluster::dynamic_config, context::clock::unix_ms};
+use crate::cluster::dynamic_config;
 use base::Offset;
 use bytes::Bytes;
+use host::clock;
 use std::{collections::VecDeque, sync::Arc};
 use storage::{
     AbortedTransaction, Read,
@@ -26,8 +27,11 @@ impl RemoteLog {
             let end = old[count - 1].end;
             let cleaner = self.cleaner();
             let config = self.config();
-            let mut round =
-                cleaner.remote_round(first_dirty..end, &CompactionConfig::new(&config), unix_ms());
+            let mut round = cleaner.remote_round(
+                first_dirty..end,
+                &CompactionConfig::new(&config),
+                clock::now_ms(),
+            );
 
             // The first pass maps each key of the dirty records to its latest offset. If the map
             // fills up, the round lowers its clean end.

@@ -4,8 +4,8 @@
 //! then deletes the objects that no manifest needs any more. Only a commit of the manifest makes a
 //! change visible.
 use super::{Backlog, Leader, RemoteLog, remote_log::Lag, trim::Trim, upload::OnDamage};
-use crate::context::clock::unix_ms;
 use base::Offset;
+use host::clock;
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Instant,
@@ -166,12 +166,12 @@ impl Round<'_> {
             segments,
             base.end,
             remote.log.last_stable_offset(),
-            unix_ms(),
+            clock::now_ms(),
         );
 
         // Compaction comes first: under a steady load, uploads would never leave time for it.
-        let entries_to_compact = policy::compaction(&config, base, unix_ms()).filter(|_| {
-            unix_ms() >= self.writer.compaction_due_ms
+        let entries_to_compact = policy::compaction(&config, base, clock::now_ms()).filter(|_| {
+            clock::now_ms() >= self.writer.compaction_due_ms
                 && remote.tiering.node.config.cleaner.log_cleaner_enable
         });
         let next = match entries_to_compact {
@@ -183,16 +183,16 @@ impl Round<'_> {
     }
 
     async fn compact(&mut self, base: &Manifest, count: usize) -> Result<Manifest, Error> {
-        let begun_ms = unix_ms();
+        let begun_ms = clock::now_ms();
         let next = self.remote.compact(base, count).await;
 
         // A pause as long as the compaction leaves half of the time to uploads.
         let pause_ms = if matches!(next, Err(Error::Damaged(_))) {
             COMPACTION_BACKOFF_MS
         } else {
-            unix_ms() - begun_ms
+            clock::now_ms() - begun_ms
         };
-        self.writer.compaction_due_ms = unix_ms() + pause_ms;
+        self.writer.compaction_due_ms = clock::now_ms() + pause_ms;
         self.writer.garbage = Some(SweepScope::All);
         next
     }
@@ -232,7 +232,7 @@ impl Round<'_> {
         };
         self.writer
             .orphans_due_ms
-            .get_or_insert(unix_ms() + delay_ms);
+            .get_or_insert(clock::now_ms() + delay_ms);
         // An earlier leader may have postponed sweeps at any time.
         self.writer.oldest_postponed_ms = Some(0);
 
@@ -336,7 +336,7 @@ impl Round<'_> {
     ) -> Result<Arc<Manifest>, Error> {
         let log = &self.remote.log;
         let config = self.remote.config();
-        let now_ms = unix_ms();
+        let now_ms = clock::now_ms();
         let retention = Retention::total(&config);
 
         // While nothing is uploaded, retention must apply to the local segments themselves.
@@ -438,7 +438,7 @@ impl Round<'_> {
     async fn sweep(&mut self) -> Result<(), Error> {
         let writer = &mut *self.writer;
         let remote = self.remote;
-        let now_ms = unix_ms();
+        let now_ms = clock::now_ms();
         let Some(manifest) = writer.base.clone().filter(|base| base.number > 0) else {
             return Ok(());
         };

@@ -1,8 +1,9 @@
 //! The follower's task, and the tier's changes to a local log: it closes expired segments, and lets
 //! a follower begin after the records that only the tier has.
 use super::{Backlog, Follower, RemoteLog, trim::Trim};
-use crate::{context::clock::unix_ms, partitions::live_settings};
+use crate::partitions::live_settings;
 use base::Offset;
+use host::clock;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use storage::{Log, Resumption};
 use tier::{Archive, Error, Manifest, Pending, policy::Retention};
@@ -81,7 +82,7 @@ impl RemoteLog {
         let retention = Retention::local(&self.config());
         self.on_log(move |log| {
             let segments = log.segment_facts()?;
-            let now_ms = unix_ms();
+            let now_ms = clock::now_ms();
             if retention.expired(&segments, now_ms).len() == segments.len() {
                 log.roll(now_ms)
             } else {
@@ -127,7 +128,7 @@ impl RemoteLog {
                 // The tier has what is damaged here. The later records stay, since they may be
                 // needed in an election.
                 log.set_high_watermark(leader_start.max(log.high_watermark()));
-                return log.delete_tiered(leader_start, unix_ms()).map(drop);
+                return log.delete_tiered(leader_start, clock::now_ms()).map(drop);
             }
 
             tracing::info!(

@@ -1,7 +1,7 @@
 //! Deletes local segments whose objects were read back from the bucket and found intact.
 use super::{Backlog, RemoteLog};
-use crate::context::clock::unix_ms;
 use base::{LeaderEpoch, Offset};
+use host::clock;
 use std::sync::atomic::Ordering::Relaxed;
 use storage::{Log, SegmentFacts};
 use tier::{Entry, Error, Manifest, Pending, policy::Retention};
@@ -33,7 +33,7 @@ impl RemoteLog {
             Retention::local(&config)
         };
         retention
-            .expired(segments, unix_ms())
+            .expired(segments, clock::now_ms())
             .last()
             .map_or(Offset::NONE, |segment| segment.end)
     }
@@ -123,7 +123,7 @@ impl RemoteLog {
             }
 
             let deleted = self
-                .on_log(move |log| log.delete_tiered(end, unix_ms()))
+                .on_log(move |log| log.delete_tiered(end, clock::now_ms()))
                 .await?;
             Ok(if deleted > 0 && end >= round_end {
                 Backlog::Remaining

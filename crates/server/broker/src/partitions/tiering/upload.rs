@@ -1,8 +1,8 @@
 //! Copies closed segments to the bucket. It begins at the tier's end, also within a segment,
 //! because replicas roll at different offsets.
 use super::RemoteLog;
-use crate::context::clock::unix_ms;
 use base::Offset;
+use host::clock;
 use std::sync::atomic::Ordering::Relaxed;
 use storage::{Log, Read, SegmentFacts};
 use tier::{BLOCK_BYTES, Entry, Error, Manifest, ObjectBuilder, Pending};
@@ -71,7 +71,7 @@ impl RemoteLog {
         manifest: &mut Manifest,
         offset: Offset,
     ) -> Result<(), Error> {
-        let mut object = ObjectBuilder::new(offset, unix_ms(), 0);
+        let mut object = ObjectBuilder::new(offset, clock::now_ms(), 0);
         object.producers = self
             .on_log(move |log| log.producer_snapshot_at(offset))
             .await?;

@@ -11,15 +11,13 @@ use super::{
     resting::Resting,
     space::PausedMoves,
 };
-use crate::{
-    context::clock::unix_ms,
-    partitions::{
-        followed::{Lane, Next},
-        replicas::session::Session,
-    },
+use crate::partitions::{
+    followed::{Lane, Next},
+    replicas::session::Session,
 };
 use base::TopicId;
 use bytes::Bytes;
+use host::clock;
 use imbl::OrdMap;
 use protocol::{ErrorCode, FetchRequest, FetchResponse};
 use replication::{Allowance, Answer};
@@ -386,7 +384,7 @@ impl FetchLoop {
     async fn store(&mut self, partitions: &Partitions, response: FetchResponse) {
         let lag_time_max = self.fetcher.common.config.replica_lag_time_max_ms;
         // One time for all, so that partitions that are refused together are asked for together.
-        let now = (Instant::now(), unix_ms());
+        let now = (Instant::now(), clock::now_ms());
         let mut out_of_range = Vec::new();
         let mut tiered = Vec::new();
         for topic in response.responses {
@@ -447,7 +445,7 @@ impl FetchLoop {
         let followed: Vec<_> = out_of_range.iter().map(|(followed, _)| *followed).collect();
         let starts = self.fetcher.list(&followed, EARLIEST).await;
         let ends = self.fetcher.list(&followed, LATEST).await;
-        let now = (Instant::now(), unix_ms());
+        let now = (Instant::now(), clock::now_ms());
 
         for (followed, position) in out_of_range {
             let answer = match (starts.get(&followed.key), ends.get(&followed.key)) {
