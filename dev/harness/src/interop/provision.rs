@@ -514,7 +514,15 @@ fn browser_tools(tools: &Tools) -> Result<()> {
 pub(crate) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
     piece(folder, &packages.join(" "), || {
         let mut pip = Command::new("python3");
-        pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
+        pip.args([
+            "-m",
+            "pip",
+            "install",
+            "--quiet",
+            "--no-compile",
+            "--upgrade",
+            "--target",
+        ]);
         steps::quiet(pip.arg(folder).args(packages))?;
         Ok(())
     })
@@ -756,7 +764,15 @@ fn security_clients(tools: &Tools) -> Result<()> {
         &format!("{python:?} {KAFKAJS} {FRANZ_GO} {go:?}\n{source}"),
         || {
             let mut pip = Command::new("python3");
-            pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
+            pip.args([
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--no-compile",
+                "--upgrade",
+                "--target",
+            ]);
             steps::quiet(pip.arg(&folder).args(python))?;
             let mut npm = Command::new("npm");
             npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
